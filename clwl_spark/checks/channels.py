@@ -3,7 +3,8 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from itertools import permutations
+from itertools import chain, permutations
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
@@ -20,7 +21,7 @@ from clwl_spark.routing.paths.connections.triggers import trigger_fault
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence, evidence_in
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
@@ -88,9 +89,13 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
     network = usage.network
     obstructed: dict[Obstacle, set[Connection]] = defaultdict(set)
     shares: dict[Obstacle, Shares] = defaultdict(list)
-    for obstacle, connection, affected in _obstacles_in_flows(usage):
-        obstructed[obstacle].add(connection)
-        shares[obstacle] += affected
+    for flow_hop, puts in usage.flow_hops:
+        for transfer in flow_hop.transfers:
+            if crossing := transfer.crossing:
+                link = crossing.link
+                for obstacle in crossing.check.obstacles:
+                    obstructed[obstacle].add(Connection(link.qmgr, link.channel, link.dest))
+                    shares[obstacle] += [(put, share * transfer.share) for put, share in puts]
 
     for connection in list_connections(network):
         xmitq = network.channel(connection.qmgr, connection.channel).get(c.XMITQ) or ""
@@ -103,18 +108,6 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
     for obstacle, connections in obstructed.items():
         if not obstacle.is_gap and obstacle.cause != STALE_CACHE:
             yield _obstacle_finding(usage, obstacle, sorted(connections), shares[obstacle])
-
-
-def _obstacles_in_flows(usage: FlowUsage) -> Iterator[tuple[Obstacle, Connection, Shares]]:
-    """Yield each obstacle that a flow meets, with its channel and the puts that would cross it."""
-    for flow_hop, puts in usage.flow_hops:
-        for transfer in flow_hop.transfers:
-            if not transfer.crossing:
-                continue
-            link = transfer.crossing.link
-            for obstacle in transfer.crossing.check.obstacles:
-                shares = [(put, share * transfer.share) for put, share in puts]
-                yield obstacle, Connection(link.qmgr, link.channel, link.dest), shares
 
 
 def _obstacle_finding(
@@ -300,8 +293,7 @@ def in_doubt_findings(readings: Sequence["FileReading"]) -> Iterator[Finding]:
     meaning = message_meaning("AMQ9507") or UNKNOWN
     # Only the last display of each channel instance counts.
     latest = {}
-    states = [state for reading in readings for state in reading.states]
-    for state in states:
+    for state in chain.from_iterable(reading.states for reading in readings):
         for status in state.views:
             channel = status.attributes.get("CHANNEL") or status.attributes.get("CHSTATUS")
             if channel and "INDOUBT" in status.attributes:
@@ -326,13 +318,10 @@ def in_doubt_findings(readings: Sequence["FileReading"]) -> Iterator[Finding]:
 
 def listener_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
     """Yield a finding for each listener whose address and port another one also has."""
-    by_port: dict[tuple[str, int], list[Row]] = defaultdict(list)
-    for listener in network.snapshot.lookup(LISTENERS, c.QMGR, sorted(qmgrs)):
-        if listener[c.PORT]:
-            by_port[listener[c.QMGR], listener[c.PORT]].append(listener)
-    for (qmgr, port), rows in by_port.items():
+    listeners = network.snapshot.lookup(LISTENERS, c.QMGR, sorted(qmgrs))
+    for (qmgr, port), rows in group_by(listeners, itemgetter(c.QMGR, c.PORT)).items():
         for row, other in permutations(rows, 2):
-            if _is_blocked_by(row, other):
+            if port and _is_blocked_by(row, other):
                 yield Finding(
                     "port-in-use",
                     qmgr,

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from itertools import chain
 
 from clwl_spark.checks.usage import FlowUsage, Shares
 from clwl_spark.routing.paths.caches import StaleRecord, stale_records
@@ -40,7 +41,7 @@ def stale_cache_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 def _captured_records(network: Network) -> list[StaleRecord]:
     """Return the stale records, without those of objects that an event has changed since."""
-    records = [record for of_holder in stale_records(network).values() for record in of_holder]
+    records = list(chain(*stale_records(network).values()))
     source = network.snapshot.unedited.source
     if not records or not source.exists(SNAPSHOTS.name):
         return records
@@ -68,10 +69,8 @@ def _last_capture(source: TableSource, snapshot_id: str) -> str:
 def _affected_share(record: StaleRecord, hop: Hop) -> float:
     """Return the host's share of a hop's messages, or an even share if it gets none."""
     share = sum(route[EXPECTED_SHARE] for route in hop.routes if route[c.DEST_QMGR] == record.host)
-    if share:
-        return float(share)
     hosts = {candidate[c.DEST_QMGR] for candidate in hop.candidates}
-    return 1 / max(len(hosts), 1)
+    return float(share) or 1 / max(len(hosts), 1)
 
 
 def _record_finding(usage: FlowUsage, record: StaleRecord, shares: Shares) -> Finding:

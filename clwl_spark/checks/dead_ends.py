@@ -4,6 +4,8 @@ import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
+from operator import itemgetter
 from typing import Final
 
 from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
@@ -25,7 +27,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import PlannedPut, describe_queue
 from clwl_spark.routing.paths.queues import channel_fallback
 from clwl_spark.routing.paths.root_causes import at_root, similar_name
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_nulls
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
@@ -78,9 +80,8 @@ def _ending_findings(usage: FlowUsage) -> Iterator[tuple[Ending, Finding]]:
     for (ending, root), shares in _problem_shares(usage).items():
         # Routed messages can be stored under the root cause or under the symptom.
         routed = {stored: unmatched.pop(stored) for stored in (root, ending) if stored in unmatched}
-        routed_counts = [count for counts in routed.values() for count in counts]
         expected = usage.affected(shares, None if ending.is_unknown else ending)
-        flows = usage.routed_flows(routed_counts, expected)
+        flows = usage.routed_flows(chain(*routed.values()), expected)
         impact = _ending_impact(usage, ending, shares, is_used=bool(flows))
         if not impact:
             continue
@@ -162,7 +163,6 @@ def spelling_hint(network: Network, ending: Ending) -> str:
 
 
 def _owner(ending: Ending) -> str:
-    """Return the queue manager of the object at fault."""
     return ending.owner or ending.qmgr
 
 
@@ -186,6 +186,12 @@ def ending_finding(network: Network, flow: Flow | None, ending: Ending) -> Findi
     held = 0
     if ending.has_arrived and ending.cause != "STRAY_QUEUE" and qmgr == ending.qmgr:
         held = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
+    subjects: list[tuple[str, ...]] = [("queue", _owner(ending), ending.object)]
+    # A name that exists nowhere, or that fails alike for many applications, is one cause.
+    if _is_missing_queue(network, ending) and (
+        not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object])
+    ):
+        subjects.append(("name", ending.object))
     finding = Finding(
         ending.fault.kind or "refused",
         qmgr,
@@ -196,7 +202,7 @@ def ending_finding(network: Network, flow: Flow | None, ending: Ending) -> Findi
         evidence=_ending_evidence(network, ending, qmgr, name, path),
         held=held,
         depth=Depth.HINT if ending.has_arrived else Depth.DEFINITION,
-        subjects=_ending_subjects(network, ending, path),
+        subjects=tuple(subjects),
         also_on=frozenset({ending.owner or qmgr} - {qmgr}),
         fault=ending.fault,
     )
@@ -214,26 +220,11 @@ def _ending_summary(network: Network, ending: Ending, path: Sequence[Row]) -> st
         return summary
 
     summary += spelling_hint(network, ending)
-    referrers = [
-        queue for queue in path if any(queue[column] == ending.object for column in LEADS_TO)
-    ]
+    referrers = [queue for queue in path if ending.object in itemgetter(*LEADS_TO)(queue)]
     if referrers and referrers[-1][c.QMGR] != _owner(ending):
         referrer = referrers[-1]
         summary += f" The name comes from {describe_queue(referrer)} on {referrer[c.QMGR]}."
     return summary
-
-
-def _ending_subjects(
-    network: Network, ending: Ending, path: Sequence[Row]
-) -> tuple[tuple[str, ...], ...]:
-    """Return the subjects by which an ending's finding merges with others."""
-    subjects: list[tuple[str, ...]] = [("queue", _owner(ending), ending.object)]
-    # A name that exists nowhere, or that fails alike for many applications, is one cause.
-    if _is_missing_queue(network, ending) and (
-        not path or not network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object])
-    ):
-        subjects.append(("name", ending.object))
-    return tuple(subjects)
 
 
 def _ending_evidence(
@@ -257,7 +248,6 @@ def _ending_evidence(
 
 
 def _type_to_display(ending: Ending) -> str:
-    """Return the object type of the DISPLAY command that would confirm an ending."""
     if ending.cause in _SHOWN_BY_QSTATUS:
         return "QSTATUS"
     return "TOPIC" if ending.cause == FailedStep.TOPIC else "QUEUE"
@@ -317,8 +307,8 @@ def definition_text(queue: Row) -> str:
 
 def status_text(status: Row) -> str:
     """Format a queue status as `CURDEPTH(n) IPPROCS(n)`, omitting unknown values."""
-    known = [column for column in (c.CURDEPTH, c.IPPROCS) if status.get(column) is not None]
-    return " ".join(f"{column.upper()}({status[column]})" for column in known)
+    known = without_nulls({"CURDEPTH": status.get(c.CURDEPTH), "IPPROCS": status.get(c.IPPROCS)})
+    return " ".join(f"{keyword}({count})" for keyword, count in known.items())
 
 
 def dead_letter_queue_findings(

@@ -79,21 +79,23 @@ def stage_limit(network: Network, stage: Stage, column: str) -> int | None:
 
 def accepted_length(network: Network, flow: Flow) -> int:
     """Return the MAXMSGL of a flow's first transmission queues; 0 if it uses no channel."""
-    first_links = [
-        crossing.link for flow_hop in flow.flow_hops[:1] for crossing in flow_hop.crossings
+    xmitq_limits = [
+        stage_limit(network, Stage(crossing.link.qmgr, "queue", crossing.link.xmitq), c.MAXMSGL)
+        or LONGEST_MESSAGE
+        for flow_hop in flow.flow_hops[:1]
+        for crossing in flow_hop.crossings
     ]
-    xmitqs = [Stage(link.qmgr, "queue", link.xmitq) for link in first_links]
-    xmitq_limits = [stage_limit(network, xmitq, c.MAXMSGL) or LONGEST_MESSAGE for xmitq in xmitqs]
     qmgr_limit = stage_limit(network, Stage(flow.put.qmgr, "qmgr", ""), c.MAXMSGL)
     return min(max(xmitq_limits, default=0), qmgr_limit or DEFAULT_LENGTH)
 
 
 def intended_length(network: Network, flow: Flow) -> int:
     """Return the highest MAXMSGL that both a flow's sender and one of its destinations allow."""
-    destinations = [
-        Stage(ending.qmgr, "queue", ending.queue) for ending in flow.eventual if ending.has_arrived
+    limits = [
+        stage_limit(network, Stage(ending.qmgr, "queue", ending.queue), c.MAXMSGL) or 0
+        for ending in flow.eventual
+        if ending.has_arrived
     ]
-    limits = [stage_limit(network, queue, c.MAXMSGL) or 0 for queue in destinations]
     return min(accepted_length(network, flow), max(limits, default=0))
 
 
@@ -110,8 +112,11 @@ def long_message_findings(paths: Paths, flows: Iterable[Flow]) -> Iterator[Findi
     network = paths.network
     if not allows_long_messages(network):
         return iter(())
-    lengths = {flow.put: intended_length(network, flow) for flow in flows}
-    long_puts = {put: length for put, length in lengths.items() if length > DEFAULT_LENGTH}
+    long_puts = {
+        flow.put: length
+        for flow in flows
+        if (length := intended_length(network, flow)) > DEFAULT_LENGTH
+    }
     return length_findings(paths, long_puts)
 
 

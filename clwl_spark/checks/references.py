@@ -15,7 +15,7 @@ from clwl_spark.routing.paths.findings import Depth, Finding, Impact, evidence_i
 from clwl_spark.routing.paths.model import Fault
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.references import exists
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys, without_empty
 from clwl_spark.snapshots.snapshot import is_in
 from clwl_spark.tables import DEFINITIONS, MESSAGE_CHANNELS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
@@ -55,7 +55,8 @@ def reference_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Fin
             continue
         attributes = json.loads(row[c.ATTRIBUTES])
         values = {
-            keyword: unquote_value(str(value)) for keyword, value in attributes.items() if value
+            keyword: unquote_value(str(value))
+            for keyword, value in without_empty(attributes).items()
         }
         yield from _object_findings(network, row, row[c.KIND], row[c.OBJECT], values)
 
@@ -89,6 +90,10 @@ def _object_findings(
             continue
 
         setting = commands.parameter(keyword, value)
+        # The finding is related to those about its queue, and about the channels that serve it.
+        subject = values.get("XMITQ") or name
+        senders = network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, subject)
+        statuses = [("status", qmgr, sender[c.CHANNEL]) for sender in senders]
         yield Finding(
             "reference",
             qmgr,
@@ -100,16 +105,9 @@ def _object_findings(
             confirm=f"{commands.display(reference.kind.upper(), value or '*')} on {qmgr}",
             evidence=evidence_in(row, setting),
             depth=Depth.HINT if is_xmitq or kind == "channel" else Depth.DEFINITION,
-            subjects=_subjects(network, qmgr, values.get("XMITQ") or name),
+            subjects=(("queue", qmgr, subject), *statuses),
             fault=Fault("reference", qmgr, name, setting),
         )
-
-
-def _subjects(network: Network, qmgr: str, queue: str) -> tuple[tuple[str, ...], ...]:
-    """Relate a finding to those about its queue, and about the channels that serve the queue."""
-    senders = network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, queue)
-    channel_subjects = [("status", qmgr, sender[c.CHANNEL]) for sender in senders]
-    return ("queue", qmgr, queue), *channel_subjects
 
 
 def _find_problem(network: Network, attribute: _Attribute) -> _Problem | None:
@@ -175,7 +173,7 @@ def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator
     Source: IBM, "DEFINE queues", usage notes.
     """
     groups = network.snapshot.groups
-    for group in sorted({groups[qmgr] for qmgr in qmgrs if qmgr in groups}):
+    for group in sorted(set(only_keys(groups, qmgrs).values())):
         queues = network.snapshot.lookup(QUEUES, c.QMGR, groups.named(group))
         shared = {queue[c.QUEUE]: queue[c.QMGR] for queue in queues if queue[c.QSGDISP] == SHARED}
         namesakes = {

@@ -5,6 +5,7 @@ All senders times all names would be millions of puts in a large cluster, nearly
 
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.channels import DOWN_STATUSES
@@ -18,6 +19,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import delivery_ending, xmitq_rejection
 from clwl_spark.routing.paths.repositories import repository_problem, repository_receivers
+from clwl_spark.rows import group_by
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 
@@ -45,8 +47,13 @@ def sample_puts(network: Network) -> list[Put]:
     senders = {qmgr for qmgr in network.defined if network.is_ingested(qmgr)}
     obstructed = _obstructed_senders(network, senders)
     similar = _group_similar_senders(network, sorted(senders))
+    by_target: dict[_Target, set[_Instance]] = defaultdict(set)
+    for host, cluster, object_type, name, object_qmgr in openable_names(network):
+        if object_qmgr != host:
+            by_target[_Target(object_type, name, object_qmgr)].add(_Instance(host, cluster))
+
     puts = []
-    for target, instances in _instances_by_target(network).items():
+    for target, instances in by_target.items():
         chosen = _choose_senders(network, target, instances, obstructed, similar)
         puts += [
             Put(sender, target.name, target.object_qmgr, object_type=target.object_type)
@@ -54,14 +61,6 @@ def sample_puts(network: Network) -> list[Put]:
             if sender != target.object_qmgr
         ]
     return sorted(puts)
-
-
-def _instances_by_target(network: Network) -> dict[_Target, set[_Instance]]:
-    instances: dict[_Target, set[_Instance]] = defaultdict(set)
-    for host, cluster, object_type, name, object_qmgr in openable_names(network):
-        if object_qmgr != host:
-            instances[_Target(object_type, name, object_qmgr)].add(_Instance(host, cluster))
-    return instances
 
 
 def _choose_senders(
@@ -144,9 +143,7 @@ def _is_healthy_local_queue(network: Network, qmgr: str, name: str) -> bool:
 
 def _group_similar_senders(network: Network, senders: Iterable[str]) -> dict[str, list[list[str]]]:
     """Group each cluster's queue managers whose puts behave alike, so one can stand for all."""
-    groups: dict[Hashable, list[str]] = defaultdict(list)
-    for qmgr in senders:
-        groups[_similarity_key(network, qmgr)].append(qmgr)
+    groups = group_by(senders, partial(_similarity_key, network))
 
     repositories = {receiver[c.QMGR] for receiver in repository_receivers(network.snapshot)}
     by_cluster = defaultdict(list)

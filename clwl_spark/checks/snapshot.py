@@ -97,7 +97,7 @@ def object_findings(network: Network, qmgrs: Collection[str]) -> list[Finding]:
 def flow_findings(paths: Paths, flow: Flow) -> list[Finding]:
     """List the root causes of one flow's problems, and the faults of the objects that it uses."""
     network = paths.network
-    findings = [Finding.of(ending) for ending in flow.problems]
+    findings = list(map(Finding.of, flow.problems))
     used_objects = {(stage.qmgr, stage.object_name) for stage in stages(network, flow)}
     for qmgr in sorted({qmgr for qmgr, _ in used_objects}):
         findings += [

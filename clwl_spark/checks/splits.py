@@ -19,6 +19,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from itertools import chain
 from math import log, sqrt
 from statistics import NormalDist
 from typing import Final, NamedTuple
@@ -27,7 +28,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.shares import Route
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import join_names, other_than
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
@@ -242,9 +243,8 @@ def compare_splits(splits: Iterable[Split]) -> None:
         senders[split.put.qmgr].append(split)
         # Too many of the recorded choices have an unknown host.
         if split.unplaced > _NOTABLE * split.recorded.total():
-            split.doubt = (
-                split.doubt or f"{split.unplaced:,} records do not show which host got the message"
-            )
+            unplaced = f"{split.unplaced:,} records do not show which host got the message"
+            split.doubt = split.doubt or unplaced
     all_small_rotations = []
     for sender_splits in senders.values():
         small_rotations = _compare_sender(sender_splits)
@@ -255,7 +255,12 @@ def compare_splits(splits: Iterable[Split]) -> None:
                 split.may_hide_fault = True
             small_rotations = _compare_sender(sender_splits)
         all_small_rotations += small_rotations
-    _mark_suspects(all_small_rotations)
+    for members, score in all_small_rotations:
+        # The limit rises with the number of rotations, so that testing many adds no false alarms.
+        if score > -NormalDist().inv_cdf(_SUSPECT_RATE / (2 * len(all_small_rotations))):
+            for split in members:
+                split.is_suspect = True
+                split.doubt = "the counts do not fit the predicted rotation"
 
 
 class _SmallRotation(NamedTuple):
@@ -263,13 +268,6 @@ class _SmallRotation(NamedTuple):
 
     members: list[Split]
     score: float
-
-
-class _ChannelGroup(NamedTuple):
-    """Puts that are connected by the channels that they share."""
-
-    channels: set[tuple[str, str]]
-    members: list[Split]
 
 
 def _explained_by_binding(splits: Sequence[Split]) -> list[Split]:
@@ -306,7 +304,8 @@ def _compare_sender(splits: Sequence[Split]) -> list[_SmallRotation]:
         split.totals = ""
     rotations = _group_into_rotations(splits)
     roles = _host_roles(rotations)
-    threshold = _threshold(_count_tests(roles))
+    # There is one test for each host of each rotation, unless it is the only host.
+    threshold = _threshold(sum(share < 1 for role in roles.values() for _, share in role))
     # These groups are formed now, because testing the rotations adds doubts.
     sharing_channels = list(_testable_groups(splits))
     turns = _total_recorded(splits)
@@ -318,7 +317,11 @@ def _compare_sender(splits: Sequence[Split]) -> list[_SmallRotation]:
             small.append(_SmallRotation(members, _rotation_score(whole, roles, turns)))
     for members in sharing_channels:
         _compare_totals(members, roles, threshold)
-    return [rotation for rotation in small if not _any_differs(rotation.members)]
+    return [
+        rotation
+        for rotation in small
+        if all(split.verdict != ShareVerdict.DIFFERS for split in rotation.members)
+    ]
 
 
 def _group_into_rotations(splits: Sequence[Split]) -> list[list[Split]]:
@@ -344,21 +347,8 @@ def _host_roles(rotations: Sequence[Sequence[Split]]) -> dict[str, list[tuple[in
     return roles
 
 
-def _count_tests(roles: Mapping[str, list[tuple[int, float]]]) -> int:
-    """Return how many shares will be tested, so that the threshold can allow for false alarms.
-
-    There is one test for each host of each rotation. A host with the share 1 is the only one, and
-    needs no test.
-    """
-    return sum(share < 1 for role in roles.values() for _, share in role)
-
-
 def _total_recorded(splits: Sequence[Split]) -> Counter[str]:
     return sum((split.recorded for split in splits), Counter[str]())
-
-
-def _any_differs(splits: Sequence[Split]) -> bool:
-    return any(split.verdict == ShareVerdict.DIFFERS for split in splits)
 
 
 def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
@@ -368,7 +358,7 @@ def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
     its choices are free of doubt, and its splits do not all have the same routes. Splits with a
     doubt are left out of it.
     """
-    for _, members in _group_by_shared_channels(splits):
+    for members in _group_by_shared_channels(splits):
         known = [split for split in members if split.recorded.total() and not split.doubt]
         known_choices = sum(split.recorded.total() for split in known)
         doubtful = sum(split.recorded.total() + split.unplaced for split in members if split.doubt)
@@ -377,27 +367,15 @@ def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
             yield known
 
 
-def _group_by_shared_channels(splits: Sequence[Split]) -> list[_ChannelGroup]:
+def _group_by_shared_channels(splits: Sequence[Split]) -> Iterable[list[Split]]:
     """Group the splits that share channels, directly or through others. Local ones are left out."""
-    groups: list[_ChannelGroup] = []
+    groups: dict[frozenset[tuple[str, str]], list[Split]] = {}
     for split in splits:
         if not all(route.is_local for route in split.channels):
-            groups = _with_split(groups, split)
-    return groups
-
-
-def _with_split(groups: Sequence[_ChannelGroup], split: Split) -> list[_ChannelGroup]:
-    """Add a split to some groups, merging all those with which it shares a channel."""
-    channels = {route.key for route in split.channels}
-    merged = _ChannelGroup(set(channels), [split])
-    separate = []
-    for group in groups:
-        if group.channels & channels:
-            merged.channels.update(group.channels)
-            merged.members.extend(group.members)
-        else:
-            separate.append(group)
-    return [*separate, merged]
+            channels = frozenset(route.key for route in split.channels)
+            connected = [others for others in groups if others & channels]
+            groups[channels.union(*connected)] = [split, *chain(*map(groups.pop, connected))]
+    return groups.values()
 
 
 class _HostTotals(NamedTuple):
@@ -426,7 +404,7 @@ def _compare_totals(
         _allow_for_order(members, threshold)
 
     for split in members:
-        if _largest_gap(split, deviating) > _NOTABLE and len(split.weights) > 1:
+        if _largest_difference(split, deviating) > _NOTABLE and len(split.weights) > 1:
             split.verdict = ShareVerdict.DIFFERS
             split.doubt = ""
             split.totals = (
@@ -484,7 +462,7 @@ def _possible_totals(
             yield from (weighted + skew * (totals.routed[other] - weighted) for skew in skews)
 
 
-def _largest_gap(split: Split, hosts: Sequence[str]) -> float:
+def _largest_difference(split: Split, hosts: Sequence[str]) -> float:
     """Return the largest difference between the routed and the recorded share of these hosts."""
     routed = as_shares(split.routed)
     recorded = as_shares(split.recorded)
@@ -504,9 +482,8 @@ def _plausible_skews(members: Sequence[Split]) -> tuple[int, ...]:
         if len(split.weights) > 1
     )
     # Regular records show that the order was kept, so the routed shares apply as they are.
-    return (
-        (0, 1, 2) if depends_on_order and not any(split.is_regular for split in members) else (1,)
-    )
+    is_uncertain = depends_on_order and not any(split.is_regular for split in members)
+    return (0, 1, 2) if is_uncertain else (1,)
 
 
 def _allow_for_order(members: Sequence[Split], threshold: float) -> None:
@@ -547,18 +524,6 @@ def _is_far_from_routing(split: Split, threshold: float) -> bool:
     return any(map(is_far, split.hosts))
 
 
-def _mark_suspects(small: Sequence[_SmallRotation]) -> None:
-    """Mark the splits of each small rotation whose counts are too uneven to be chance.
-
-    The limit rises with the number of rotations, so that testing many causes no more false alarms.
-    """
-    for members, score in small:
-        if score > -NormalDist().inv_cdf(_SUSPECT_RATE / (2 * len(small))):
-            for split in members:
-                split.is_suspect = True
-                split.doubt = "the counts do not fit the predicted rotation"
-
-
 def _rotation_score(split: Split, roles: Mapping[str, object], turns: Counter[str]) -> float:
     """Return how far a rotation's recorded counts are from the prediction, in standard deviations.
 
@@ -575,10 +540,10 @@ def _rotation_score(split: Split, roles: Mapping[str, object], turns: Counter[st
     for host, (lowest, highest) in _plausible_ranges(split, roles).items():
         count = split.recorded[host]
         plausible = (lowest * total, highest * total, split.routed[host])
-        gap = max(min(plausible) - count, count - max(plausible)) - 1
+        distance = max(min(plausible) - count, count - max(plausible)) - 1
         share = split.weights.get(host, 0.0)
         variance = total * share * (1 - share) * foreign_share
-        scores.append(gap / sqrt(max(variance, 1)))
+        scores.append(distance / sqrt(max(variance, 1)))
     return max(scores)
 
 
@@ -590,7 +555,11 @@ def _compare_rotation(
     Only their sum is balanced. Two queues that alternate can each keep to one host, and which one
     depends on the counters before the trace.
     """
-    combined = _sum_of(members)
+    combined = Split(members[0].put, members[0].weights, is_end=members[0].is_end)
+    for split in members:
+        combined.routed.update(split.routed)
+        combined.recorded.update(split.recorded)
+        combined.switches += split.switches
     verdict = _verdict(combined, roles, threshold)
     combined.verdict = verdict
     combined_differs = verdict == ShareVerdict.DIFFERS
@@ -607,17 +576,6 @@ def _compare_rotation(
         elif verdict == ShareVerdict.UNKNOWN:
             split.doubt = _BY_ORDER
     return combined
-
-
-def _sum_of(members: Sequence[Split]) -> Split:
-    """Add up the choices of puts that have the same routes and weights."""
-    first = members[0]
-    whole = Split(first.put, first.weights, is_end=first.is_end)
-    for split in members:
-        whole.routed.update(split.routed)
-        whole.recorded.update(split.recorded)
-        whole.switches += split.switches
-    return whole
 
 
 def _verdict(split: Split, roles: Mapping[str, object], threshold: float) -> ShareVerdict:
@@ -651,7 +609,7 @@ def _plausible_ranges(split: Split, roles: Mapping[str, object]) -> _Ranges:
     """
     # Unless routing is skewed, the range is only around the weighted share.
     routed = as_shares(split.routed) if split.is_skewed else {}
-    remote = [host for host in split.weights if host != split.put.qmgr]
+    remote = other_than(split.weights, split.put.qmgr)
     ranges = {}
     for host in split.hosts:
         weighted = split.weights.get(host, 0.0)

@@ -17,7 +17,7 @@ from clwl_spark.routing.paths.model import Hop
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import alter_queue, describe_queue
 from clwl_spark.routing.paths.queues import shadowed_instances
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
@@ -97,10 +97,7 @@ def starvation_findings(usage: FlowUsage) -> Iterator[Finding]:
     ]
     yield from _setting_findings(usage, hops)
 
-    by_name: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
-    for hop, puts in hops:
-        by_name[_resolved_name(hop)].append((hop, puts))
-    for name, hops_to_name in by_name.items():
+    for name, hops_to_name in group_by(hops, lambda pair: _resolved_name(pair[0])).items():
         yield from _unshared_queue_findings(usage, name, hops_to_name)
     yield from _ignored_clussdr_findings(usage)
 
@@ -215,11 +212,15 @@ def _attribute_owner(hop: Hop, candidate: Row, preference: _Preference) -> _Owne
 
 
 def _starved_instance_finding(network: Network, setting: _Setting, unused_route: str) -> Finding:
-    """Build the finding for a setting that starves a queue instance, with the MQSC to undo it."""
     qmgr = setting.owner.qmgr
     name = setting.owner.name
     if setting.column == c.SUSPENDED:
-        explanation = _explain_suspension(network, qmgr, name)
+        explanation = _Explanation(
+            row=network.row(CLUSTER_CHANNELS, qmgr, c.CLUSTER, name),
+            fact=f"{qmgr} is suspended from cluster {name}",
+            fix=commands.resume(name),
+            confirm=commands.display("CLUSQMGR", qmgr, "SUSPEND"),
+        )
     else:
         explanation = _explain_attribute(network, setting)
     fixes = [f"{explanation.fix} on {qmgr}"]
@@ -239,15 +240,6 @@ def _starved_instance_finding(network: Network, setting: _Setting, unused_route:
         subjects=(("queue", qmgr, name),) if is_put_disabled else (),
         depth=Depth.HINT if is_put_disabled else Depth.DEFINITION,
         may_be_deliberate=True,
-    )
-
-
-def _explain_suspension(network: Network, qmgr: str, cluster: str) -> _Explanation:
-    return _Explanation(
-        row=network.row(CLUSTER_CHANNELS, qmgr, c.CLUSTER, cluster),
-        fact=f"{qmgr} is suspended from cluster {cluster}",
-        fix=commands.resume(cluster),
-        confirm=commands.display("CLUSQMGR", qmgr, "SUSPEND"),
     )
 
 
@@ -355,10 +347,9 @@ def _unshared_queue_findings(usage: FlowUsage, name: str, hops: _Hops) -> Iterat
     if not hosts:
         return
     for queue in queues:
-        if queue[c.QMGR] in hosts:
-            continue
-        finding = _check_unshared_queue(usage, queue, hosts, hops)
-        if finding:
+        if queue[c.QMGR] not in hosts and (
+            finding := _check_unshared_queue(usage, queue, hosts, hops)
+        ):
             yield finding
 
 
@@ -389,22 +380,25 @@ def _check_unshared_queue(
             finding, flows=captured, impact=impact_if_used(impact, captured or finding.held)
         )
 
-    alike = [instance for instance in instances if _resolves_alike(instance, queue)]
+    alike = [
+        instance
+        for instance in instances
+        if all(instance[column] == queue[column] for column in (c.QTYPE, c.TARGET, c.RQMNAME))
+    ]
     if not alike:
         return None
     # As one more instance, the queue would get an even share of what reaches the hosts.
-    at_hosts = [share for hop, puts in hops if hop.place.qmgr in hosts for share in puts]
-    flows = usage.affected((put, share / (len(hosts) + 1)) for put, share in at_hosts)
+    flows = usage.affected(
+        (put, share / (len(hosts) + 1))
+        for hop, puts in hops
+        if hop.place.qmgr in hosts
+        for put, share in puts
+    )
     impact = impact_if_used(Impact.DIVERTED, flows or not usage.traffic)
     return replace(_unshared_instance_finding(queue, alike), flows=flows, impact=impact)
 
 
-def _resolves_alike(first: Row, second: Row) -> bool:
-    return all(first[column] == second[column] for column in (c.QTYPE, c.TARGET, c.RQMNAME))
-
-
 def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
-    """Build the finding for a queue that matches a cluster queue, but is not in its cluster."""
     qmgr = row[c.QMGR]
     name = row[c.QUEUE]
     example = others[0]

@@ -552,7 +552,6 @@ def _to(*values: str) -> Test:
 
 
 def _was_blank(x: Alteration) -> bool:
-    """Return whether the attribute was blank before the change."""
     return not x.old
 
 
@@ -621,7 +620,6 @@ def _retries_briefly(other: str) -> Test:
 
 
 def _for_each_keyword(keywords: str, declaration: Declaration) -> dict[str, Declaration]:
-    """Map each blank-separated MQSC keyword to the same declaration of its risk to messages."""
     return dict.fromkeys(keywords.split(), declaration)
 
 

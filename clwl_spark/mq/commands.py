@@ -92,7 +92,6 @@ def command(verb: str, object_type: str, name: object, *flags: str, **attributes
 
 
 def define(object_type: str, name: str, *flags: str, **attributes: object) -> str:
-    """Return the text of an MQSC DEFINE command."""
     return command("DEFINE", object_type, name, *flags, **attributes)
 
 
@@ -108,7 +107,6 @@ def display(object_type: str, name: str | None = None, *keywords: str, **filters
 
 
 def start_channel(channel: str, *, is_shared: bool = False) -> str:
-    """Return the text of an MQSC START CHANNEL command."""
     return command("START", "CHANNEL", channel, CHLDISP="SHARED" if is_shared else None)
 
 
@@ -119,12 +117,10 @@ def stop_channel(channel: str, *, to: str = "", status: str = "STOPPED") -> str:
 
 
 def suspend(cluster: str) -> str:
-    """Build a SUSPEND QMGR command for a cluster."""
     return command("SUSPEND", "QMGR", None, CLUSTER=cluster or ...)
 
 
 def resume(cluster: str) -> str:
-    """Build a RESUME QMGR command for a cluster."""
     return command("RESUME", "QMGR", None, CLUSTER=cluster or ...)
 
 
@@ -142,7 +138,6 @@ def with_warning(text: str) -> str:
 
 
 def comment(text: str) -> str:
-    """Format any text as MQSC comment lines."""
     return "\n".join(f"* {line}" for line in textwrap.wrap(text, LINE_LENGTH - 2))
 
 

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.rows import without_empty, without_keys
 
 URI: Final = r"^(?:queue://(?P<qmgr>[^/]*)/(?P<queue>[^?]+)|topic://(?P<topic>[^?]+))(?:[?].*)?$"
 SCHEMES: Final = ("queue://", "topic://")
@@ -60,7 +61,7 @@ def expand_uri(options: object) -> None:
     """
     if str(getattr(options, "object_name", "")).startswith(SCHEMES):
         fields = {x: getattr(options, x) for x in JmsDestination._fields if hasattr(options, x)}
-        others = {x: y for x, y in fields.items() if y and x != "object_name"}
+        others = without_empty(without_keys(fields, ["object_name"]))
         found = parse_destination(fields["object_name"], **others)
         for name in fields:
             object.__setattr__(options, name, getattr(found, name))

@@ -16,6 +16,7 @@ from numbers import Integral
 from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.mq.text.lists import other_than
 
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""
@@ -49,8 +50,8 @@ def unquote_value(value: str) -> str:
 
 def unquote_list(value: str) -> list[str]:
     """Return the distinct, non-blank items of a list value such as NAMES, as MQ stores them."""
-    names = [unquote_value(item) for item in LIST_ITEM.findall(value)]
-    return list(dict.fromkeys(name for name in names if name))
+    names = map(unquote_value, LIST_ITEM.findall(value))
+    return list(dict.fromkeys(other_than(names, "")))
 
 
 def conname_addresses(conname: str | None) -> list[str]:

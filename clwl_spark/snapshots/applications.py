@@ -6,12 +6,13 @@ instance, so an even spread is given as a range.
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
 
 from clwl_spark.errors import first_names
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, without_nulls
 from clwl_spark.tables import columns as c
 
 TABLE: Final = "application_findings"
@@ -61,9 +62,10 @@ def find_unbalanced_applications(
     for row in channels:
         members[row[c.CLUSTER]].add(row[c.QMGR])
     cluster_of = _uniform_clusters([*qmgrs, *statuses], members)
-    by_application: dict[tuple[str, str], list[Row]] = defaultdict(list)
-    for row in sorted(statuses, key=lambda row: (row[c.QMGR], row[c.SUBJECT])):
-        by_application[row[c.APPLNAME], cluster_of.get(row[c.QMGR], "")].append(row)
+    by_application = group_by(
+        sorted(statuses, key=itemgetter(c.QMGR, c.SUBJECT)),
+        lambda row: (row[c.APPLNAME], cluster_of.get(row[c.QMGR], "")),
+    )
 
     findings = []
     for (name, cluster), rows in sorted(by_application.items()):
@@ -86,8 +88,7 @@ def _uniform_clusters(rows: Iterable[Row], members: Mapping[str, set[str]]) -> d
     as_stated: dict[str, str] = {}
     for row in rows:
         if cluster := row[c.UNIFORM_CLUSTER]:
-            for member in members.get(cluster, ()):
-                as_members[member] = cluster
+            as_members |= dict.fromkeys(members.get(cluster, ()), str(cluster))
             as_stated[row[c.QMGR]] = cluster
     return as_members | as_stated
 
@@ -115,20 +116,15 @@ class _Spread(NamedTuple):
 
 
 def _read_spread(rows: Sequence[Row], members: set[str]) -> _Spread:
-    """Summarize an application's rows of `application_status`."""
-    summaries = [row for row in rows if row[c.STATUS_TYPE] == "APPL"]
-    by_member = {row[c.SUBJECT]: row for row in rows if row[c.STATUS_TYPE] == "QMGR"}
-    states = {row[c.BALANCED] for row in summaries} | {
-        row[c.BALSTATE] for row in by_member.values()
-    }
+    by_type = group_by(rows, itemgetter(c.STATUS_TYPE))
+    summaries = by_type.get("APPL", [])
+    by_member = {row[c.SUBJECT]: row for row in by_type.get("QMGR", ())}
+    states = {row[c.BALANCED] for row in summaries}
+    states |= {row[c.BALSTATE] for row in by_member.values()}
     return _Spread(
         instances=_cluster_total(c.INSTANCES, summaries, by_member),
         movable=_cluster_total(c.MOVCOUNT, summaries, by_member),
-        by_member={
-            member: row[c.INSTANCES]
-            for member, row in by_member.items()
-            if row[c.INSTANCES] is not None
-        },
+        by_member=without_nulls({member: row[c.INSTANCES] for member, row in by_member.items()}),
         members=len(members | by_member.keys()),
         is_cluster_known=bool(members),
         states=states - {None},
@@ -199,5 +195,4 @@ def _immovable_reasons(
 
 
 def _instances(count: int) -> str:
-    """Format a count as "1 instance" or "N instances"."""
     return "1 instance" if count == 1 else f"{count:,} instances"

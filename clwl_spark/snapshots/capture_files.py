@@ -11,9 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, tzinfo
 from pathlib import PurePath
-from typing import Final, NamedTuple, Self
-
-import xxhash
+from typing import Final, Self
 
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
@@ -25,6 +23,7 @@ from clwl_spark.mq.read.dumps import (
     is_failed_dump,
 )
 from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.snapshots.archive.documents import text_digest
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.spark.filesystem.locations import source_name
 
@@ -72,13 +71,6 @@ class DefiningFile:
         )
 
 
-class _Candidate(NamedTuple):
-    """A file that may be a queue manager's main file."""
-
-    qmgr: str
-    file: DefiningFile
-
-
 @dataclass(frozen=True, slots=True)
 class CaptureFiles:
     """The files of one capture. DataFrames have none.
@@ -101,11 +93,11 @@ class CaptureFiles:
         scanned = _scan(sources, zone)
         # A dump's header names its queue manager. For any other file, only parsing it shows which
         # queue managers it defines.
-        candidates = [_Candidate(qmgr, file) for (_, qmgr), file in scanned.items() if qmgr]
+        candidates = [(qmgr, file) for (_, qmgr), file in scanned.items() if qmgr]
         file_counts: Counter[str] = Counter()
         useless = []
         for reading in readings:
-            qmgrs = _described_qmgrs(reading)
+            qmgrs = [state.qmgr for state in reading.states if state.objects or state.views]
             file_counts.update(qmgrs)
             if not qmgrs:
                 useless.append(reading.source)
@@ -114,7 +106,9 @@ class CaptureFiles:
         failures = [
             file.name for file in scanned.values() if file.is_failure and file.name in useless
         ]
-        return cls(_main_files(candidates), file_counts, useless, failures)
+        # The file of the highest rank is the main one. Of equal ones, the last counts.
+        main = dict(sorted(candidates, key=lambda candidate: candidate[1].rank))
+        return cls(main, file_counts, useless, failures)
 
     def useless_file_of(self, qmgr: str, earlier_file: str = "") -> str:
         """Return the file without any content that should have been a queue manager's dump, or ''.
@@ -143,27 +137,19 @@ class CaptureFiles:
             for name in self.failures
             if not any(_is_named_after(name, qmgr) for qmgr in known)
         ]
-        patterns = self._dump_name_patterns()
-        matches = (re.fullmatch(pattern, name) for pattern in patterns for name in unexplained)
-        qmgrs = {match["qmgr"] for match in matches if match}
-        return set(filter(QMGR_NAME.fullmatch, qmgrs))
-
-    def _dump_name_patterns(self) -> set[str]:
-        """Return the good dumps' file names as regular expressions, with a group `qmgr`."""
         patterns = set()
         for qmgr, file in self.main.items():
             prefix, qmgr_in_name, suffix = PurePath(file.name).name.partition(qmgr)
             if qmgr_in_name and file.dumped_at:
                 patterns.add(f"{re.escape(prefix)}(?P<qmgr>[A-Z][A-Z0-9._]*){re.escape(suffix)}")
-        return patterns
+        matches = (re.fullmatch(pattern, name) for pattern in patterns for name in unexplained)
+        qmgrs = {match["qmgr"] for match in matches if match}
+        return set(filter(QMGR_NAME.fullmatch, qmgrs))
 
 
-def _described_qmgrs(reading: FileReading) -> list[str]:
-    """Return the queue managers of which a parsed file has definitions or other DISPLAY output."""
-    return [state.qmgr for state in reading.states if state.objects or state.views]
-
-
-def _parsed_candidates(reading: FileReading, file: DefiningFile | None) -> Iterator[_Candidate]:
+def _parsed_candidates(
+    reading: FileReading, file: DefiningFile | None
+) -> Iterator[tuple[str, DefiningFile]]:
     """Yield a file as a possible main file of each queue manager that it defines objects of.
 
     `reading` is the parsed file, and `file` its description from `_scan`, if there is one.
@@ -174,13 +160,7 @@ def _parsed_candidates(reading: FileReading, file: DefiningFile | None) -> Itera
             # `shown` objects come from DISPLAY output. `implied` ones are MQ's own, and only
             # altered.
             is_display = all(mq_object.shown or mq_object.implied for mq_object in objects)
-            yield _Candidate(state.qmgr, replace(file, is_display=is_display))
-
-
-def _main_files(candidates: Sequence[_Candidate]) -> dict[str, DefiningFile]:
-    """Return each queue manager's file of the highest rank. Of equal ones, the last counts."""
-    by_rank = sorted(candidates, key=lambda candidate: candidate.file.rank)
-    return dict(by_rank)
+            yield state.qmgr, replace(file, is_display=is_display)
 
 
 def _is_named_after(file: str, qmgr: str) -> bool:
@@ -202,9 +182,27 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
     def scan(text: str, name: str, _observer: str | None) -> FileReading:
         # Only its modification time shows that a script was exported again.
         modified = paths[name].stat().st_mtime if name in paths else ""
-        files[name, _NO_QMGR] = _describe_file(name, text, str(modified))
+        files[name, _NO_QMGR] = DefiningFile(
+            name,
+            text_digest(f"{modified!s}{text}"),
+            is_damaged=ends_within_command(text),
+            is_failure=is_failed_dump(name, text),
+            is_last_known=text.startswith(LAST_KNOWN),
+        )
         for dump in find_dumps(text):
-            _add_dump(files, dump, _describe_dump(name, dump, zone))
+            _add_dump(
+                files,
+                dump,
+                DefiningFile(
+                    name,
+                    text_digest(dump.text),
+                    parse_stamp(dump.generated, zone),
+                    has_footer=dump.has_footer,
+                    is_damaged=dump.has_unanswered or ends_within_command(dump.text),
+                    is_filtered=dump.is_filtered,
+                    has_only_authorities=dump.has_only_authorities,
+                ),
+            )
         return FileReading(name, (), ())
 
     # `scan` stands in for the parser, so it gets the text of each file.
@@ -220,32 +218,6 @@ def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
     return None
 
 
-def _describe_file(name: str, text: str, modified: str) -> DefiningFile:
-    """Describe a file as a whole, whatever dumps it contains.
-
-    The time `modified` is hashed too, so that the same text counts as new if it is exported again.
-    """
-    return DefiningFile(
-        name,
-        _digest(f"{modified}{text}"),
-        is_damaged=ends_within_command(text),
-        is_failure=is_failed_dump(name, text),
-        is_last_known=text.startswith(LAST_KNOWN),
-    )
-
-
-def _describe_dump(name: str, dump: Dump, zone: tzinfo | None) -> DefiningFile:
-    return DefiningFile(
-        name,
-        _digest(dump.text),
-        parse_stamp(dump.generated, zone),
-        has_footer=dump.has_footer,
-        is_damaged=dump.has_unanswered or ends_within_command(dump.text),
-        is_filtered=dump.is_filtered,
-        has_only_authorities=dump.has_only_authorities,
-    )
-
-
 def _add_dump(files: dict[tuple[str, str], DefiningFile], dump: Dump, file: DefiningFile) -> None:
     """List a dump's description `file` under each of its queue managers.
 
@@ -256,7 +228,3 @@ def _add_dump(files: dict[tuple[str, str], DefiningFile], dump: Dump, file: Defi
         has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
         if not has_better_dump:
             files[file.name, qmgr] = file
-
-
-def _digest(text: str) -> str:
-    return xxhash.xxh3_64_hexdigest(text.encode(errors="replace"))

@@ -74,7 +74,6 @@ def caveats_for(
 
 
 def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Iterator[Caveat]:
-    """Yield a caveat for each unmodelled attribute that an object in a table sets."""
     kind = OBJECT_TABLES[table].kind.upper()
     name_column = OBJECT_TABLES[table].name
     rows = _read_unmodelled_attributes(source, snapshot_id, table)
@@ -93,7 +92,6 @@ def _attribute_caveats(source: TableSource, snapshot_id: str, table: str) -> Ite
 
 
 def _read_unmodelled_attributes(source: TableSource, snapshot_id: str, table: str) -> pa.Table:
-    """Read the owners, names and unmodelled attributes of a table's objects."""
     attributes = columns_with_role(table, Role.CAVEAT)
     # In `queue_managers`, the owner is also the name.
     columns = list(dict.fromkeys((c.QMGR, OBJECT_TABLES[table].name, *attributes)))

@@ -3,15 +3,15 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import starmap
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, TABLE_OF, Role
 from clwl_spark.mq.read.records import AuthorityKey
-from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.security import rule_command
 from clwl_spark.mq.syntax import unquote_list, unquote_value
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys, without_keys
 from clwl_spark.snapshots.definitions import (
     DEFINING_TABLES,
     KIND_ORDER,
@@ -21,6 +21,7 @@ from clwl_spark.snapshots.definitions import (
     authority_command,
     value_text,
 )
+from clwl_spark.snapshots.qmgr_rows import defined_rows
 from clwl_spark.tables import columns as c
 
 _BLANK: Final = "' '"
@@ -75,14 +76,12 @@ def _definitions_by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
     """Group definition rows by queue manager and table, without their snapshot and source."""
     by_qmgr: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     for table in DEFINING_TABLES:
-        for row in tables.get(table, ()):
-            if row.get(c.OBSERVER, EVERYONE) == EVERYONE:
-                by_qmgr[row[c.QMGR]][table].append({**row, c.SNAPSHOT_ID: None, c.SOURCE: None})
+        for row in defined_rows(tables, table):
+            by_qmgr[row[c.QMGR]][table].append({**row, c.SNAPSHOT_ID: None, c.SOURCE: None})
     return by_qmgr
 
 
 def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeScript:
-    """Build the MQSC script that turns one queue manager's `current` definitions into `target`."""
     script = ChangeScript()
     existing = _real_objects(current)
     wanted = _real_objects(target)
@@ -109,8 +108,7 @@ def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeSc
     script.commands += _chlauth_commands(current, target)
 
     # In reverse, so that an object is deleted before those that it refers to.
-    unwanted = [definition for key, definition in existing.items() if key not in wanted]
-    for definition in reversed(unwanted):
+    for definition in reversed(without_keys(existing, wanted).values()):
         if definition.kind == "qmgr" or definition.name.startswith("SYSTEM."):
             script.limits.append(f"The wanted attributes of {_label(definition)} are unknown.")
         else:
@@ -169,18 +167,13 @@ def _add_object_commands(
             _alter_object(script, old, new, changed)
             return False
         script.commands.append(old.command("DELETE", {}))
-    _define_object(script, new)
-    return True
-
-
-def _define_object(script: ChangeScript, new: ObjectDefinition) -> None:
-    """Append an object's DEFINE, and note what that does not restore."""
     script.commands.append(new.command("DEFINE", new.values))
     script.limits += (_secret_warning(new, keyword) for keyword in new.secrets)
     if new.subtype == "QLOCAL":
         script.notes.append(f"{_label(new)} is created empty: no messages are restored.")
     if not new.is_whole:
         script.limits.append(f"{_label(new)} gets defaults for attributes that were not captured.")
+    return True
 
 
 def _alter_object(
@@ -193,7 +186,7 @@ def _alter_object(
         changed = changed | {"CLUSTER"}
     removed_secrets = set(old.secrets) - set(new.secrets)
     _add_alter_commands(script, new, changed | removed_secrets, removed_secrets)
-    added_secrets = [keyword for keyword in new.secrets if keyword not in old.secrets]
+    added_secrets = sorted(set(new.secrets) - set(old.secrets))
     script.limits += (_secret_warning(new, keyword) for keyword in added_secrets)
 
 
@@ -205,10 +198,9 @@ def _add_alter_commands(
     is_complete = new.is_whole and new.kind != "qmgr"
     wanted = _assumed_values(new) | new.values
     if is_complete:
-        for keyword in removed_secrets:
-            wanted.setdefault(keyword, _BLANK)
+        wanted = {**dict.fromkeys(removed_secrets, _BLANK), **wanted}
     unknown = changed - wanted.keys()
-    attributes = {keyword: wanted[keyword] for keyword in sorted(changed - unknown)}
+    attributes = dict(sorted(only_keys(wanted, changed).items()))
 
     # REPLACE resets the unknown attributes. It has no FORCE, so those that need it go first.
     replaces = bool(unknown) and new.can_replace
@@ -271,9 +263,8 @@ def _authority_commands(
         row for row in current.authorities if (row[c.OBJTYPE], row[c.PROFILE]) not in emptied
     )
     new = _authorities_by_key(target.authorities)
-    for key, row in old.items():
-        if key not in new:
-            yield authority_command("DELETE", row)
+    for row in without_keys(old, new).values():
+        yield authority_command("DELETE", row)
     for key, row in new.items():
         granted = _granted(old.get(key, {}))
         wanted = _granted(row)
@@ -313,13 +304,10 @@ def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> list
         for name, rule in target.rules.items()
         if rule[c.ATTRIBUTES] != current.rules.get(name, {}).get(c.ATTRIBUTES)
     ]
-    rule_changes += [
-        _RuleCommand(rule, "REMOVE")
-        for name, rule in current.rules.items()
-        if name not in target.rules
-    ]
+    removed = without_keys(current.rules, target.rules)
+    rule_changes += [_RuleCommand(rule, "REMOVE") for rule in removed.values()]
     rule_changes.sort(key=_RuleCommand.restricts_access)
-    return [rule_command(rule_change.rule, rule_change.action) for rule_change in rule_changes]
+    return list(starmap(rule_command, rule_changes))
 
 
 def _is_built_in(definition: ObjectDefinition) -> bool:
@@ -334,5 +322,4 @@ def _label(definition: ObjectDefinition) -> str:
 
 
 def _secret_warning(definition: ObjectDefinition, keyword: str) -> str:
-    """Return the warning that a secret attribute, such as a password, must be set by hand."""
     return f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."

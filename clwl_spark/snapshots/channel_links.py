@@ -40,7 +40,12 @@ def _partners_by_definition(
     """Map transmission queues to the queue managers with a receiver that matches their sender."""
     senders = _senders_with_receivers(channels)
     ambiguous = {qmgr for _, receivers in senders if len(receivers) > 1 for qmgr in receivers}
-    addresses = _receiver_addresses(source, snapshot.snapshot_id, ambiguous)
+    addresses: dict[str, set[str]] = defaultdict(set)
+    if ambiguous:
+        stored = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot.snapshot_id])
+        connames = stored.where(stored[c.QMGR].isin(*ambiguous)).select(c.QMGR, c.CONNAME)
+        for qmgr, written in connames.distinct().collect():
+            addresses[qmgr] |= addresses_without_default_port(written)
 
     partners: dict[_Xmitq, set[str]] = defaultdict(set)
     for sender, receivers in senders:
@@ -62,8 +67,7 @@ def _senders_with_receivers(channels: Sequence[Row]) -> list[tuple[Row, set[str]
     for channel in channels:
         if channel[c.CHLTYPE] in _RECEIVING:
             receivers[channel[c.CHANNEL]].add(channel[c.QMGR])
-    senders = [channel for channel in channels if channel[c.XMITQ]]
-    return [(sender, receivers[sender[c.CHANNEL]] - {sender[c.QMGR]}) for sender in senders]
+    return [(row, receivers[row[c.CHANNEL]] - {row[c.QMGR]}) for row in channels if row[c.XMITQ]]
 
 
 def _partners_by_status(
@@ -81,16 +85,3 @@ def _partners_by_status(
             for host in snapshot.hosts(status[c.QMGR], xmitq):
                 partners[host, xmitq] = {status[c.REMOTE_QMGR]}
     return partners
-
-
-def _receiver_addresses(
-    source: TableSource, snapshot_id: str, qmgrs: set[str]
-) -> dict[str, set[str]]:
-    """Return the addresses in the CLUSRCVR connection names of some queue managers."""
-    addresses: dict[str, set[str]] = defaultdict(set)
-    if qmgrs:
-        channels = source.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
-        connames = channels.where(channels[c.QMGR].isin(*qmgrs)).select(c.QMGR, c.CONNAME)
-        for qmgr, conname in connames.distinct().collect():
-            addresses[qmgr] |= addresses_without_default_port(conname)
-    return addresses

@@ -5,7 +5,7 @@
 Source: CONTRACT, "What MQ's texts become".
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
@@ -17,12 +17,14 @@ from clwl_spark.mq.read.records import (
     Definition,
     FileState,
     SourcedRow,
+    by_name,
+    definitions_of,
 )
 from clwl_spark.mq.read.values import (
     alteration_time,
 )
 from clwl_spark.mq.vocabulary import QmType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.default_view import (
     CLUSTER_OBJECT_TABLES,
     full_repositories,
@@ -33,6 +35,7 @@ from clwl_spark.snapshots.qmgr_rows import (
     is_newer,
     is_self_display,
     row_key,
+    rows_of,
     self_display_key,
 )
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
@@ -57,11 +60,14 @@ def move_between_clusters(
     """
     if not rows:
         return
-    stored_keys: dict[RowKey, list[RowKey]] = {}
-    for key in rows:
-        stored_keys.setdefault(key.without_cluster, []).append(key)
+    stored_keys = group_by(rows, lambda key: key.without_cluster)
 
-    for object_key, new_rows in _definitions_by_object(merged).items():
+    by_object: dict[RowKey, list[SourcedRow]] = {}
+    for row in merged:
+        if row.values.get(c.OBSERVER) == DEFAULT_OBSERVER and row.values.get(c.CLUSTER) is not None:
+            key = row_key(row.table, row.values)
+            by_object.setdefault(key.without_cluster, []).append(row)
+    for object_key, new_rows in by_object.items():
         if not all(row.knows(c.CLUSTER) for row in new_rows):
             continue
         defined = stored_keys.get(object_key, [])
@@ -72,16 +78,6 @@ def move_between_clusters(
         _leave_clusters(rows, leaving, new_rows)
         staying = [key for key in defined if key in rows]
         _join_clusters(rows, staying, new_rows)
-
-
-def _definitions_by_object(rows: Sequence[SourcedRow]) -> dict[RowKey, list[SourcedRow]]:
-    """Group the definitions of objects that can be in clusters: a row for each of its clusters."""
-    by_object: dict[RowKey, list[SourcedRow]] = {}
-    for row in rows:
-        if row.values.get(c.OBSERVER) == DEFAULT_OBSERVER and row.values.get(c.CLUSTER) is not None:
-            key = row_key(row.table, row.values)
-            by_object.setdefault(key.without_cluster, []).append(row)
-    return by_object
 
 
 def _leave_clusters(
@@ -118,28 +114,17 @@ def drop_redefined_channels(
         return False
     qmgr = states[0].qmgr
     observers = (DEFAULT_OBSERVER,) if merging else (DEFAULT_OBSERVER, qmgr)
-    channels = _final_channels(states)
+    channels = by_name(definitions_of(reconcile_files(states), "channel"))
     outdated = [
         key
-        for key, row in rows.items()
-        if key.table in _CHANNEL_TYPES
-        and row[c.QMGR] == qmgr
+        for key, row in rows_of(rows, *_CHANNEL_TYPES).items()
+        if row[c.QMGR] == qmgr
         and row.get(c.OBSERVER, DEFAULT_OBSERVER) in observers
         and _no_longer_belongs(key.table, row, channels.get(row[c.CHANNEL]))
     ]
     for key in outdated:
         del rows[key]
     return bool(outdated)
-
-
-def _final_channels(states: Sequence[FileState]) -> dict[str, Definition]:
-    """Return each channel's definition after all input files are applied, by name."""
-    return {
-        definition.name: definition
-        for state in reconcile_files(states)
-        for definition in state.objects.values()
-        if definition.kind == "channel"
-    }
 
 
 def _no_longer_belongs(table: str, row: Row, new: Definition | None) -> bool:
@@ -159,10 +144,8 @@ def fill_memberships(rows: Mapping[RowKey, Row], states: Sequence[FileState]) ->
     """Fill in QMTYPE and SUSPEND on a queue manager's CLUSRCVRs that only DISPLAY shows."""
     displayed = [
         row
-        for key, row in rows.items()
-        if key.table == CLUSTER_CHANNELS.name
-        and is_self_display(row)
-        and key.seen_by(DEFAULT_OBSERVER) not in rows
+        for key, row in rows_of(rows, CLUSTER_CHANNELS.name).items()
+        if is_self_display(row) and key.seen_by(DEFAULT_OBSERVER) not in rows
     ]
     if not displayed:
         return
@@ -182,7 +165,7 @@ def new_repository_keys(rows: Mapping[RowKey, Row], earlier: Tables, qmgr: str) 
     not done for a later change (`--base`), where old output must not override newer definitions.
     """
     before = _repository_clusters(earlier.get(CLUSTER_CHANNELS.name, ()), qmgr)
-    channels = [row for key, row in rows.items() if key.table == CLUSTER_CHANNELS.name]
+    channels = rows_of(rows, CLUSTER_CHANNELS.name).values()
     added = _repository_clusters(channels, qmgr) - before
     return {
         key
@@ -194,6 +177,5 @@ def new_repository_keys(rows: Mapping[RowKey, Row], earlier: Tables, qmgr: str) 
     }
 
 
-def _repository_clusters(channels: Sequence[Row], qmgr: str) -> set[str]:
-    """Return the clusters of which a queue manager is a full repository, by its channels' rows."""
+def _repository_clusters(channels: Iterable[Row], qmgr: str) -> set[str]:
     return {cluster for name, cluster in full_repositories(channels) if name == qmgr}

@@ -17,7 +17,8 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import Role, columns_with_role, effective_value
-from clwl_spark.rows import Row
+from clwl_spark.mq.text.lists import other_than
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.tables import (
     ACTIONS,
     APPLICATION_STATUS,
@@ -142,9 +143,9 @@ class RowComparison:
 @cache
 def stored_values(table: str) -> RowComparison:
     """Return a comparer of a table's rows that ignores only their source file and load time."""
-    columns = [column for column in TABLES[table].names if column not in _BOOKKEEPING]
+    columns = other_than(TABLES[table].names, *_BOOKKEEPING)
     keys = TABLES[table].keys or (c.SNAPSHOT_ID, *columns)
-    return RowComparison(keys, {column: None for column in columns if column not in keys})
+    return RowComparison(keys, without_keys(dict.fromkeys(columns), keys))
 
 
 @cache
@@ -157,11 +158,10 @@ def effective_values(table: str, *, counts: bool = False) -> RowComparison:
     ignored = {c.ALTERED}
     if not counts:
         ignored.update(columns_with_role(table, Role.COUNT))
-    keys = [key for key in stored.keys if key != c.SNAPSHOT_ID]
+    keys = other_than(stored.keys, c.SNAPSHOT_ID)
     defaults = {
         column: effective_value(table, column, None)
-        for column in stored.columns
-        if column not in ignored
+        for column in without_keys(stored.columns, ignored)
     }
     return RowComparison(keys, defaults)
 
@@ -169,10 +169,14 @@ def effective_values(table: str, *, counts: bool = False) -> RowComparison:
 CONTENT: Final = tuple(table.name for table in SNAPSHOT_CONTENT)
 """The tables whose rows are a snapshot's content."""
 
-_NOT_STATE: Final = (QUEUE_STATUS, APPLICATION_STATUS, ACTIONS, CAPTURES, DEFINITIONS)
-CONFIGURATION_TABLES: Final = tuple(
-    table.name for table in SNAPSHOT_CONTENT if table not in _NOT_STATE
+_NOT_STATE: Final = (
+    QUEUE_STATUS.name,
+    APPLICATION_STATUS.name,
+    ACTIONS.name,
+    CAPTURES.name,
+    DEFINITIONS.name,
 )
+CONFIGURATION_TABLES: Final = tuple(other_than(CONTENT, *_NOT_STATE))
 """The content tables that describe a cluster, without momentary counts or records of actions."""
 
 WRITABLE: Final = (*CONTENT, INGEST_REJECTS.name)

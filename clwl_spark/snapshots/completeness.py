@@ -13,17 +13,24 @@ import pyarrow as pa
 
 from clwl_spark.mq.attributes import OBJECT_TABLES
 from clwl_spark.mq.read.captures import DUMP, QUEUE_TYPES, SCRIPT
-from clwl_spark.mq.read.records import PARTIAL, Definition, FileState
+from clwl_spark.mq.read.records import (
+    PARTIAL,
+    Definition,
+    FileState,
+    all_definitions,
+    by_name,
+    definitions_of,
+    with_subtype,
+)
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
-from clwl_spark.rows import Row
-from clwl_spark.snapshots.qmgr_rows import RowKey, Tables, make_key
+from clwl_spark.rows import Row, without_keys
+from clwl_spark.snapshots.qmgr_rows import RowKey, Tables, defined_rows, make_key
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import (
     CAPTURES,
     QUEUE_MANAGERS,
     QUEUES,
     TOPICS,
-    Table,
 )
 from clwl_spark.tables import columns as c
 
@@ -102,28 +109,18 @@ def note_completeness(
     if key not in rows:
         if source is None:
             return False
-        nulls = dict.fromkeys(column for column in QUEUE_MANAGERS.names if column != c.SNAPSHOT_ID)
+        nulls = without_keys(dict.fromkeys(QUEUE_MANAGERS.names), [c.SNAPSHOT_ID])
         rows[key] = {**nulls, c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: qmgr, c.SOURCE: source}
     rows[key][c.QUEUES_COMPLETE] = _are_queues_complete(states, earlier, merging=merging)
 
     has_dump_or_rejects = any(DUMP in state.captured or state.rejects for state in states)
     is_script = scripted_at and not has_dump_or_rejects
     if is_script and _scripts_define_all_queues(states, earlier, merging=merging):
-        capture = {
-            c.QMGR: qmgr,
-            c.SUBJECT: SCRIPT,
-            c.WHOLE: True,
-            c.SOURCE: source,
-            c.ALTERED: None,
-        }
-        rows.setdefault(make_key(CAPTURES.name, qmgr, SCRIPT), capture)
+        capture = {c.QMGR: qmgr, c.SUBJECT: SCRIPT, c.WHOLE: True, c.SOURCE: source}
+        rows.setdefault(make_key(CAPTURES.name, qmgr, SCRIPT), capture | {c.ALTERED: None})
 
-    is_stated = any(definition.kind == "qmgr" for definition in _definitions(states))
+    is_stated = bool(definitions_of(states, "qmgr"))
     return not is_stated and source is not None and rows[key].get(c.SOURCE) == source
-
-
-def _definitions(states: Sequence[FileState]) -> list[Definition]:
-    return [definition for state in states for definition in state.objects.values()]
 
 
 def _is_scripted(definition: Definition) -> bool:
@@ -146,28 +143,23 @@ def _first_location(
     return None
 
 
-def _defined_rows(earlier: Tables, table: Table) -> list[Row]:
-    return [row for row in earlier.get(table.name, ()) if row[c.OBSERVER] == DEFAULT_OBSERVER]
-
-
 def _are_queues_complete(
     states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool | None:
     """Return whether all of a queue manager's queues are known. None means undecided."""
-    scripted = list(filter(_is_scripted, _definitions(states)))
+    scripted = list(filter(_is_scripted, all_definitions(states)))
     if any(PARTIAL in definition.attributes for definition in scripted):
         return False
     is_dump = any(definition.kind == "qmgr" and not definition.is_change for definition in scripted)
-    if is_dump or _display_lists_all_queues(states):
-        return True
-    if _scripts_define_all_queues(states, earlier, merging=merging):
+    is_listed = is_dump or _display_lists_all_queues(states)
+    if is_listed or _scripts_define_all_queues(states, earlier, merging=merging):
         return True
 
     # The files do not decide it, so it stays as it was.
-    if qmgr_rows := _defined_rows(earlier, QUEUE_MANAGERS):
+    if qmgr_rows := defined_rows(earlier, QUEUE_MANAGERS.name):
         were_complete: bool | None = qmgr_rows[0].get(c.QUEUES_COMPLETE)
         return were_complete
-    return None if _defined_rows(earlier, QUEUES) else False
+    return None if defined_rows(earlier, QUEUES.name) else False
 
 
 def _scripts_define_all_queues(
@@ -176,14 +168,14 @@ def _scripts_define_all_queues(
     """Return whether scripts define every known queue, apart from MQ's own."""
     if not merging and any(earlier.values()):
         return False  # A change to a base has only what changes.
-    objects = [definition for definition in _definitions(states) if not definition.implied]
-    scripted = [definition for definition in objects if not definition.shown]
+    scripted = list(filter(_is_scripted, all_definitions(states)))
     if not scripted or any(PARTIAL in definition.attributes for definition in scripted):
         return False
-    known = {definition.name for definition in objects if definition.kind == "queue"}
-    known |= {row[c.QUEUE] for row in _defined_rows(earlier, QUEUES)}
-    in_scripts = {definition.name for definition in scripted if definition.kind == "queue"}
-    return all(name.startswith("SYSTEM.") for name in known - in_scripts)
+    queues = definitions_of(states, "queue")
+    known = {queue.name for queue in queues if not queue.implied}
+    known |= {row[c.QUEUE] for row in defined_rows(earlier, QUEUES.name)}
+    unscripted = known - by_name(filter(_is_scripted, queues)).keys()
+    return all(name.startswith("SYSTEM.") for name in unscripted)
 
 
 def _display_lists_all_queues(states: Sequence[FileState]) -> bool:
@@ -193,8 +185,8 @@ def _display_lists_all_queues(states: Sequence[FileState]) -> bool:
         for state in states
         if "queue" not in state.unread and QUEUES.name not in state.refused
     ]
-    listed_types = {qtype for state in usable for qtype in state.listed}
-    local_queues = [queue for queue in _definitions(usable) if queue.subtype == "QLOCAL"]
-    names = {queue.name for queue in local_queues}
+    listed_types = set[str]().union(*(state.listed for state in usable))
+    local_queues = with_subtype(all_definitions(usable), "QLOCAL")
+    names = by_name(local_queues).keys()
     with_usage = {queue.name for queue in local_queues if "USAGE" in queue.attributes}
     return bool(names) and listed_types == QUEUE_TYPES and with_usage == names

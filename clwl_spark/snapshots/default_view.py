@@ -9,7 +9,7 @@ Source: CONTRACT, "What MQ's texts become", 1 and 10; SEMANTICS S2.
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, effective_value
 from clwl_spark.mq.read.records import BY_NAME, FILTERED
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QmType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, without_empty, without_keys, without_nulls
 from clwl_spark.snapshots.completeness import Inventories
 from clwl_spark.snapshots.qmgr_rows import (
     RowKey,
@@ -25,6 +25,7 @@ from clwl_spark.snapshots.qmgr_rows import (
     fill_from_definition,
     is_displayed,
     is_self_display,
+    rows_of,
 )
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
@@ -88,9 +89,7 @@ def cached_columns(row: Row) -> set[str]:
 def with_cached_columns(source: str, columns: AbstractSet[str]) -> str:
     """Return a definition's source with these as its `cached_columns`."""
     unmarked = _CACHED_COLUMNS.sub("", source)
-    if not columns:
-        return unmarked
-    return f"{unmarked}{CACHED_MARK} {' '.join(sorted(columns))}"
+    return f"{unmarked}{CACHED_MARK} {' '.join(sorted(columns))}" if columns else unmarked
 
 
 def filter_mark(row: Row) -> str:
@@ -99,7 +98,7 @@ def filter_mark(row: Row) -> str:
     return next((mark for mark in (FILTERED, BY_NAME) if mark in source), "")
 
 
-def full_repositories(channels: Sequence[Row]) -> set[tuple[str, str]]:
+def full_repositories(channels: Iterable[Row]) -> set[tuple[str, str]]:
     """Return (queue manager, cluster) of each full repository, according to its own channels."""
     qmtypes = {}
     # Definitions come first, so that the owner's DISPLAY of a channel overrides them.
@@ -180,7 +179,7 @@ class ViewMerge:
         Returns:
             The objects' keys in the default view, without the cluster.
         """
-        in_any_view = {_object_key(key) for key in self.rows if key.table in CLUSTER_OBJECT_TABLES}
+        in_any_view = set(map(_object_key, rows_of(self.rows, *CLUSTER_OBJECT_TABLES)))
         undefined = in_any_view - self._defined_objects()
         stale = {
             key for key in undefined if self.inventories.would_list(key.table, key.qmgr, key.name)
@@ -201,8 +200,7 @@ class ViewMerge:
 
     def _repository_records(self, stale: AbstractSet[RowKey]) -> _RepositoryRecords:
         """Find full repositories' newest rows about other queue managers' cluster objects."""
-        channels = [row for key, row in self.rows.items() if key.table == CLUSTER_CHANNELS.name]
-        repositories = full_repositories(channels)
+        repositories = full_repositories(rows_of(self.rows, CLUSTER_CHANNELS.name).values())
         records = defaultdict(list)
         for key in self.rows:
             is_cached = key.table in CLUSTER_OBJECT_TABLES and key.observer != key.qmgr
@@ -216,11 +214,9 @@ class ViewMerge:
 
     def _newest(self, keys: Sequence[RowKey]) -> list[RowKey]:
         """Keep the rows that were altered last, followed by those whose time is unknown."""
-        timestamps = {key: self.rows[key][c.ALTERED] or "" for key in sorted(keys)}
-        latest = max(timestamps.values())
-        newest = [key for key, timestamp in timestamps.items() if timestamp and timestamp == latest]
-        undated = [key for key, timestamp in timestamps.items() if not timestamp]
-        return newest + undated
+        by_time = group_by(sorted(keys), lambda key: self.rows[key][c.ALTERED] or "")
+        undated = by_time.pop("", [])
+        return by_time.get(max(by_time, default=""), []) + undated
 
     def _take_from_repositories(self, records: _RepositoryRecords) -> None:
         """Add or complete the definitions of cluster objects from full repositories' DISPLAYs."""
@@ -249,9 +245,7 @@ class ViewMerge:
         definition = self.rows[key]
         taken = {}
         if self.merging or is_newly_displayed:
-            taken = {
-                column: value for column, value in displayed.items() if definition[column] is None
-            }
+            taken = without_keys(displayed, without_nulls(definition).keys())
         # No definition states SUSPEND, so the latest display counts.
         if displayed.get(c.SUSPENDED) is not None:
             was_reset = key in self.stated and definition[c.SUSPENDED] is None
@@ -329,8 +323,11 @@ class ViewMerge:
 
     def _shows_suspend(self, views: Sequence[RowKey]) -> bool:
         """Return whether one of these rows has SUSPEND, and is as recent as the new files."""
-        recent = (key for key in views if self.merging or key in self.stated)
-        return any(self.rows[key][c.SUSPENDED] is not None for key in recent)
+        return any(
+            self.rows[key][c.SUSPENDED] is not None
+            for key in views
+            if self.merging or key in self.stated
+        )
 
     def _fill_views(self, views: Sequence[RowKey], filled_before: AbstractSet[RowKey]) -> None:
         """Fill the attributes that DISPLAY output left out, from the objects' definitions."""
@@ -349,26 +346,23 @@ class ViewMerge:
     def _complete_filtered_views(self, views: Sequence[RowKey]) -> None:
         """Add the cluster objects that a WHERE or similar filter left out of DISPLAY output."""
         marks, channel_marks = self._filter_marks(views)
-        members = {
-            (key.qmgr, key.cluster) for key in self.rows if key.table == CLUSTER_CHANNELS.name
-        }
-        clusters_with_topics = {key.cluster for key in self.rows if key.table == TOPICS.name}
+        members = {(key.qmgr, key.cluster) for key in rows_of(self.rows, CLUSTER_CHANNELS.name)}
+        clusters_with_topics = {key.cluster for key in rows_of(self.rows, TOPICS.name)}
         publishing = {qmgr for qmgr, cluster in members if cluster in clusters_with_topics}
-        for key in list(self.rows):
-            if key.table not in CLUSTER_OBJECT_TABLES or key.observer != DEFAULT_OBSERVER:
+        for key in rows_of(self.rows, *CLUSTER_OBJECT_TABLES):
+            if key.observer != DEFAULT_OBSERVER:
                 continue
             showing = marks.get(self._inquiry(key), {})
             observers = [observer for observer, mark in showing.items() if mark == FILTERED]
             if key.table == CLUSTER_CHANNELS.name and key.qmgr in publishing:
                 # A publication has no first open that would find the other members (P37).
-                observers += [
-                    observer
-                    for observer, mark in channel_marks.items()
-                    if mark and observer not in showing
-                ]
+                observers += without_keys(without_empty(channel_marks), showing)
             for observer in observers:
                 if observer != key.qmgr and (observer, key.cluster) in members:
-                    self._copy_into_view(key, observer)
+                    definition = self.rows[key]
+                    source = f"{definition[c.SOURCE] or ''}{OUTSIDE_FILTER}"
+                    origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
+                    self.rows.setdefault(key.seen_by(observer), definition | origin)
 
     def _filter_marks(
         self, views: Sequence[RowKey]
@@ -386,13 +380,6 @@ class ViewMerge:
             if key.table == CLUSTER_CHANNELS.name:
                 of_channels[key.observer] = min(of_channels.get(key.observer, FILTERED), mark)
         return by_inquiry, of_channels
-
-    def _copy_into_view(self, key: RowKey, observer: str) -> None:
-        """Add a definition to a queue manager's view, unless the view has the object."""
-        definition = self.rows[key]
-        source = f"{definition[c.SOURCE] or ''}{OUTSIDE_FILTER}"
-        origin = {c.OBSERVER: observer, c.SOURCE: source, c.ALTERED: None}
-        self.rows.setdefault(key.seen_by(observer), definition | origin)
 
     def _inquiry(self, key: RowKey) -> _Inquiry:
         """Return the inquiry that a full repository would answer with this cluster object."""

@@ -5,15 +5,17 @@ import re
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Text
 from clwl_spark.mq.read import values
-from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
+from clwl_spark.snapshots.qmgr_rows import defined_rows
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
 
@@ -37,20 +39,18 @@ class Omission:
 
 
 def omission_for(table: str, row: Mapping[str, Any], column: str, why: str) -> Omission:
-    """Build the record that a row, or one of its attributes, cannot be exported as MQSC."""
     return Omission(row_label(table, row), column, why)
 
 
 def timestamp_attributes(row: Mapping[str, Any], prefix: str) -> list[tuple[str, str]]:
     """Return when a row was altered as (keyword, value) pairs, such as ALTDATE and ALTTIME."""
     date, _, time = str(row.get(c.ALTERED) or "").partition(" ")
-    attributes = [(f"{prefix}DATE", date), (f"{prefix}TIME", time)]
-    return [(keyword, value) for keyword, value in attributes if value]
+    return list(without_empty({f"{prefix}DATE": date, f"{prefix}TIME": time}).items())
 
 
 def row_label(table: str, row: Mapping[str, Any]) -> str:
     """Name a row by its table and key for the user, such as `queues (*, QM1, APP.Q, K)`."""
-    keys = (key for key in TABLES[table].keys if key != c.SNAPSHOT_ID)
+    keys = other_than(TABLES[table].keys, c.SNAPSHOT_ID)
     return f"{table} ({', '.join(str(row.get(key)) for key in keys)})"
 
 
@@ -108,7 +108,6 @@ class ObjectDefinition:
         return self.is_whole and not self.secrets and self.kind != "qmgr"
 
     def command(self, verb: str, attributes: Mapping[str, str | bool], *flags: str) -> str:
-        """Build an MQSC command for the object, given attribute values in MQSC syntax."""
         if self.kind == "listener" and verb != "DELETE":  # MQ requires it right after the name.
             attributes = {"TRPTYPE": self.values.get("TRPTYPE", "TCP"), **attributes}
         if self.values.get("QSGDISP", "QMGR") != "QMGR":  # It is part of an object's identity.
@@ -170,7 +169,13 @@ class QmgrDefinitions:
         }
         self._namelists: dict[str, set[str]] = {}
 
-        self._add_namelists_and_processes()
+        for (kind, name), row in self._stored.items():
+            if kind == "namelist":
+                namelist = self._add_object(kind, "", name, row)
+                members = unquote_list(str(namelist.values.get("NAMES", "")))
+                self._namelists[name] = set(members)
+            elif kind == "process":
+                self._add_object(kind, "", name, row)
         for table in OBJECT_TABLES:
             for rows in _group_by_definition(table, _definition_rows(tables, table)):
                 self._add_rows(table, rows)
@@ -179,15 +184,6 @@ class QmgrDefinitions:
         self._set_repositories(qmgr, receivers)
         self.suspended = self._read_suspensions(receivers)
         self.objects.sort(key=lambda definition: KIND_ORDER.index(definition.kind))
-
-    def _add_namelists_and_processes(self) -> None:
-        for (kind, name), row in self._stored.items():
-            if kind == "namelist":
-                namelist = self._add_object(kind, "", name, row)
-                members = unquote_list(str(namelist.values.get("NAMES", "")))
-                self._namelists[name] = set(members)
-            elif kind == "process":
-                self._add_object(kind, "", name, row)
 
     def _add_remaining_channels(self) -> None:
         """Add the channels that have a row only in `definitions`."""
@@ -208,15 +204,10 @@ class QmgrDefinitions:
         definition = ObjectDefinition(
             kind, subtype, name, is_whole=bool(stored.get(c.WHOLE)), row=row
         )
-        secrets = []
-        for keyword, value in json.loads(stored.get(c.ATTRIBUTES) or "{}").items():
-            if keyword in syntax.read_only(kind, subtype):
-                continue
-            if value is None:
-                secrets.append(keyword)
-            else:
-                definition.values[keyword] = value
-        definition.secrets = tuple(sorted(secrets))
+        attributes = json.loads(stored.get(c.ATTRIBUTES) or "{}")
+        settable = without_keys(attributes, syntax.read_only(kind, subtype))
+        definition.values = without_nulls(settable)
+        definition.secrets = tuple(sorted(settable.keys() - definition.values.keys()))
         self.objects.append(definition)
         return definition
 
@@ -237,7 +228,11 @@ class QmgrDefinitions:
         self._set_attributes(definition, table, rows)
         clusters = {row[c.CLUSTER] for row in rows if row.get(c.CLUSTER)}
         self._set_clusters(definition, "CLUSTER", "CLUSNL", clusters)
-        _add_implied_attributes(definition)
+        # A dump has a blank CLUSTER and NOTRIGGER. DEFINE would copy them from the default object.
+        if "CLUSNL" in definition.values:
+            definition.values.setdefault("CLUSTER", quote_value(""))
+        if "TRIGTYPE" in definition.values and definition.is_whole:
+            definition.values.setdefault("TRIGGER", False)
         if kind == "sub":
             self._split_topic_string(definition)
 
@@ -320,9 +315,7 @@ class QmgrDefinitions:
         clusters = _repository_clusters(receivers)
         if not clusters:
             return
-        existing = next(
-            (definition for definition in self.objects if definition.kind == "qmgr"), None
-        )
+        existing = next((each for each in self.objects if each.kind == "qmgr"), None)
         definition = existing or self._add_object("qmgr", "", qmgr, {})
         self._set_clusters(definition, "REPOS", "REPOSNL", clusters)
 
@@ -337,12 +330,9 @@ class QmgrDefinitions:
                 self._record_omissions("cluster_channels", [row], c.SUSPENDED, why)
             if row[c.CLUSTER] in repository_for and row.get(c.QMTYPE) != "REPOS":
                 self._record_omissions("cluster_channels", [row], c.QMTYPE, why)
-        return {
-            cluster: value for cluster, value in suspended.items() if cluster and value is not None
-        }
+        return without_nulls(without_keys(suspended, ("", None)))
 
     def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
-        """Record that MQSC cannot express these rows, or one column of them."""
         self.left_out += [omission_for(table, row, column, why) for row in rows]
 
 
@@ -350,29 +340,15 @@ def _repository_clusters(receivers: Sequence[Row]) -> set[str]:
     return {row[c.CLUSTER] for row in receivers if row.get(c.QMTYPE) == "REPOS"}
 
 
-def _add_implied_attributes(definition: ObjectDefinition) -> None:
-    """Add a dump's blank CLUSTER and NOTRIGGER. DEFINE would copy them from the default object."""
-    if "CLUSNL" in definition.values:
-        definition.values.setdefault("CLUSTER", quote_value(""))
-    if "TRIGTYPE" in definition.values and definition.is_whole:
-        definition.values.setdefault("TRIGGER", False)
-
-
 def _definition_rows(tables: Tables, table: str) -> list[Row]:
-    """Return a table's rows that are definitions, not a cluster cache's DISPLAY, in key order."""
-    defined = (row for row in tables.get(table, ()) if row.get(c.OBSERVER, EVERYONE) == EVERYONE)
-    return sorted(defined, key=lambda row: row_label(table, row))
+    return sorted(defined_rows(tables, table), key=partial(row_label, table))
 
 
 def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
     """Group the rows that differ only in their cluster. A topic cannot have several clusters."""
     groups: dict[object, list[Row]] = {}
     for row in rows:
-        stated = frozenset(
-            (column, value)
-            for column, value in row.items()
-            if value is not None and column not in _NOT_OF_DEFINITION
-        )
+        stated = frozenset(without_nulls(without_keys(row, _NOT_OF_DEFINITION)).items())
         cluster = row[c.CLUSTER] if table == "topics" else bool(row.get(c.CLUSTER))
         groups.setdefault((cluster, stated), []).append(row)
     return groups.values()

@@ -9,6 +9,7 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values
@@ -134,7 +135,7 @@ def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> Da
 def _no_attribute_cell(attributes: Sequence[str]) -> Column:
     """Build the diff struct that reports an added or removed row with only null attributes."""
     is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
-    reported = [name for name in attributes if name != c.QUEUES_COMPLETE]
+    reported = other_than(attributes, c.QUEUES_COMPLETE)
     values = [F.col(f"{side}.{name}").cast("string") for side in (OLD, NEW) for name in reported]
     return _cell(None, F.lit(None), F.lit(None), is_one_sided & F.coalesce(*values).isNull())
 
@@ -151,7 +152,6 @@ def _attribute_cell(table: str, name: str) -> Column:
 
 
 def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column:
-    """Build a struct of an attribute's name, its old and new value as text, and `differs`."""
     return F.struct(
         F.lit(name).cast("string").alias(ATTRIBUTE),
         old.cast("string").alias(OLD),
@@ -168,13 +168,10 @@ def _with_typed_values(change: dict[str, Any]) -> dict[str, Any]:
     table = TABLES[change[TABLE]]
     types = {column.name: column.type for column in table.columns}
     column_type = types.get(change[ATTRIBUTE], "string")
-    key = {column: change[KEY][column] for column in table.keys if column in change[KEY]}
-    return {
-        **change,
-        KEY: key,
-        OLD: _parse_value(change[OLD], column_type),
-        NEW: _parse_value(change[NEW], column_type),
-    }
+    key = {column: change[KEY][column] for column in among(table.keys, change[KEY])}
+    old = _parse_value(change[OLD], column_type)
+    new = _parse_value(change[NEW], column_type)
+    return {**change, KEY: key, OLD: old, NEW: new}
 
 
 def _parse_value(text: str | None, column_type: str) -> object:

@@ -10,7 +10,9 @@ from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.owners import (
     file_objects,
 )
+from clwl_spark.mq.read.records import with_subtype
 from clwl_spark.mq.read.texts import FileReading
+from clwl_spark.rows import without_empty, without_keys
 from clwl_spark.snapshots.project import PROJECT_FILE
 
 _STAGE: Final = re.compile(
@@ -26,12 +28,13 @@ def infer_environments(files: Iterable[str]) -> dict[str, str]:
     paths = {file: PurePath(file) for file in files}
     folders = [path.parent.parts for path in paths.values()]
     common_depth = len(os.path.commonprefix(folders))  # noqa: RUF071
-    environments = {}
-    for file, path in paths.items():
-        if environment := _environment_of_folders(path.parent.parts, common_depth):
-            environments[file] = environment
-    undecided = {file: path for file, path in paths.items() if file not in environments}
-    environments |= _environments_of_names(undecided)
+    environments = without_empty(
+        {
+            file: _environment_of_folders(path.parent.parts, common_depth)
+            for file, path in paths.items()
+        }
+    )
+    environments |= _environments_of_names(without_keys(paths, environments))
     return environments if len(set(environments.values())) > 1 else {}
 
 
@@ -87,7 +90,6 @@ def _qmgrs_and_clusters(reading: FileReading) -> Iterator[str]:
     """Yield a label, such as `cluster SALES`, for a file's queue managers and their clusters."""
     for qmgr in reading.qmgrs:
         yield f"queue manager {qmgr}"
-    for definition in file_objects(reading):
-        cluster = definition.attributes.get("CLUSTER")
-        if definition.subtype == "CLUSRCVR" and cluster:
+    for receiver in with_subtype(file_objects(reading), "CLUSRCVR"):
+        if cluster := receiver.attributes.get("CLUSTER"):
             yield f"cluster {cluster}"

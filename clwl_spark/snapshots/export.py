@@ -6,14 +6,14 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 from urllib.parse import quote
 
 import pandas as pd
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.rows import only_keys, without_nulls
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.definitions import Omission
 from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
@@ -22,8 +22,8 @@ from clwl_spark.snapshots.qmgr_rows import (
     OWNER_COLUMN,
     TABLE_COLUMN,
     TABLES_WITH_VIEWS,
+    defined_rows,
     group_by_table,
-    is_displayed,
     is_self_display,
     row_key,
     rows_as_json,
@@ -36,21 +36,6 @@ SUFFIX: Final = ".mqsc"
 _FILES_SCHEMA: Final = (
     f"{OWNER_COLUMN} string, contents array<string>, rows int, left_out array<array<string>>"
 )
-
-
-class _QmgrExport(NamedTuple):
-    """One queue manager's export, as a row of `_FILES_SCHEMA`.
-
-    Attributes:
-        contents: the text of each file.
-        rows: how many rows were exported.
-        left_out: the fields of each `Omission`.
-    """
-
-    qmgr: str
-    contents: list[str]
-    rows: int
-    left_out: list[list[str]]
 
 
 @dataclass(slots=True)
@@ -89,7 +74,13 @@ def export_snapshot(
         _make_empty_folder(folder)
     exported = ExportSummary()
     with _emptying_on_error(folder):
-        exports = _file_contents(source, snapshot_id, qmgr).orderBy(OWNER_COLUMN)
+        rows = rows_as_json(source, snapshot_id)
+        if qmgr is not None:
+            rows = rows.where(F.col(OWNER_COLUMN) == qmgr)
+        grouped = rows.groupBy(OWNER_COLUMN).agg(
+            F.collect_list(F.struct(TABLE_COLUMN, JSON_COLUMN)).alias("rows")
+        )
+        exports = grouped.mapInPandas(_generate_files, _FILES_SCHEMA).orderBy(OWNER_COLUMN)
         for row in exports.toLocalIterator():
             exported.rows += row["rows"]
             exported.left_out += [Omission(*omission) for omission in row["left_out"]]
@@ -118,17 +109,6 @@ def _emptying_on_error(folder: Path | None) -> Iterator[None]:
         raise
 
 
-def _file_contents(source: TableSource, snapshot_id: str, qmgr: str | None = None) -> DataFrame:
-    """Return a DataFrame of each queue manager's MQSC export, row count and what it leaves out."""
-    rows = rows_as_json(source, snapshot_id)
-    if qmgr is not None:
-        rows = rows.where(F.col(OWNER_COLUMN) == qmgr)
-    grouped = rows.groupBy(OWNER_COLUMN).agg(
-        F.collect_list(F.struct(TABLE_COLUMN, JSON_COLUMN)).alias("rows")
-    )
-    return grouped.mapInPandas(_generate_files, _FILES_SCHEMA)
-
-
 def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
     """Generate the MQSC export of each queue manager in the batches; runs in `mapInPandas`."""
     for batch in batches:
@@ -139,14 +119,14 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
         yield pd.DataFrame(records, columns=[OWNER_COLUMN, "contents", "rows", "left_out"])
 
 
-def _generate_qmgr_files(qmgr: str, rows: Collection[Mapping[str, str]]) -> _QmgrExport:
-    """Generate one queue manager's export from its `rows_as_json`."""
+def _generate_qmgr_files(qmgr: str, rows: Collection[Mapping[str, str]]) -> tuple[object, ...]:
+    """Generate a queue manager's row of `_FILES_SCHEMA` from its `rows_as_json`."""
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
     contents, left_out = qmgr_file_contents(qmgr, tables)
-    omitted_rows = sum(1 for omission in left_out if not omission.column)
+    omitted_rows = sum(not omission.column for omission in left_out)
     omissions = [[omission.row, omission.column, omission.why] for omission in left_out]
-    return _QmgrExport(qmgr, contents, len(rows) - omitted_rows, omissions)
+    return qmgr, contents, len(rows) - omitted_rows, omissions
 
 
 def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
@@ -155,17 +135,13 @@ def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
     Otherwise ingest would fill them from the definitions.
     """
     for table in TABLES_WITH_VIEWS:
-        rows = tables.get(table, ())
         defined = {
-            self_display_key(row_key(table, row), qmgr): row
-            for row in rows
-            if not is_displayed(row)
+            self_display_key(row_key(table, row), qmgr): row for row in defined_rows(tables, table)
         }
-        for row in filter(is_self_display, rows):
+        for row in filter(is_self_display, tables.get(table, ())):
             definition = defined.get(row_key(table, row), {})
-            for name, default in TOPOLOGY_DEFAULTS[table].items():
-                if row.get(name) is None and definition.get(name) is not None:
-                    row[name] = default
+            only_defined = without_nulls(definition).keys() - without_nulls(row).keys()
+            row.update(only_keys(TOPOLOGY_DEFAULTS[table], only_defined))
 
 
 def _make_empty_folder(folder: Path) -> None:

@@ -37,7 +37,7 @@ class Files:
     def arguments(self) -> list[str]:
         """The `clwl` options, such as `--files`, that read these MQ files in the same way."""
         values_by_option: dict[str, Sequence[str | None]] = {
-            "--files": [str(path) for path in self.paths],
+            "--files": list(map(str, self.paths)),
             "--observer": [self.observer],
             "--encoding": [self.encoding],
             "--member": self.member,

@@ -93,7 +93,16 @@ def name_columns(
     """
     for name, rows in opened.items():
         require_table_name(name)
-        _require_batch(name, rows)
+        subject = f"the input for table '{name}'"
+        if not isinstance(rows, DataFrame | pd.DataFrame | pa.Table):
+            raise UsageError(
+                f"{subject} is a {type(rows).__name__}; pass a Spark or pandas DataFrame, or the "
+                "name of a table in a catalog"
+            )
+        if isinstance(rows, DataFrame) and rows.isStreaming:
+            raise UsageError(
+                f"{subject} is a streaming DataFrame; pass each batch with foreachBatch"
+            )
 
     labels_by_table = {name: _labels(rows) for name, rows in opened.items()}
     check_fields(fields, labels_by_table)
@@ -127,20 +136,9 @@ def _catalog_table(spark: SparkSession, name: str) -> DataFrame:
     return rows
 
 
-def _require_batch(name: str, rows: object) -> None:
-    subject = f"the input for table '{name}'"
-    if not isinstance(rows, DataFrame | pd.DataFrame | pa.Table):
-        raise UsageError(
-            f"{subject} is a {type(rows).__name__}; pass a Spark or pandas DataFrame, or the name "
-            "of a table in a catalog"
-        )
-    if isinstance(rows, DataFrame) and rows.isStreaming:
-        raise UsageError(f"{subject} is a streaming DataFrame; pass each batch with foreachBatch")
-
-
 def _labels(rows: Frame | pa.Table) -> list[str]:
     labels = rows.column_names if isinstance(rows, pa.Table) else rows.columns
-    return [str(label) for label in labels]
+    return list(map(str, labels))
 
 
 def _as_texts(name: str, rows: Frame | pa.Table, labels: Mapping[str, str]) -> pa.Table | DataFrame:
@@ -220,5 +218,4 @@ def snapshot_rows(opened: Collection[UserTable], snapshot: str) -> dict[str, pa.
 
 
 def in_snapshot(rows: pa.Table, snapshot: str) -> pa.Table:
-    """Add `snapshot_id` to cleaned rows."""
     return rows.add_column(0, c.SNAPSHOT_ID, pa.repeat(snapshot, rows.num_rows))

@@ -15,8 +15,11 @@ import pyarrow.parquet
 from clwl_spark.errors import IngestError, did_you_mean
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import FileState
+from clwl_spark.mq.read.texts import all_states
 from clwl_spark.mq.text.archives import read_members
 from clwl_spark.mq.text.encoding import decode_file
+from clwl_spark.mq.text.lists import among
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.spark.filesystem.locations import source_name
@@ -49,15 +52,15 @@ def find_table_files(
     delta_tables = {file.parent.parent for file in sources.files if file.parent.name == _DELTA_LOG}
     plain = [file for file in sources.files if delta_tables.isdisjoint(file.parents)]
     others = [file for file in plain if not _has_table_suffix(file)]
-    files_by_table = defaultdict(list)
-    for file in (*sorted(delta_tables), *filter(_has_table_suffix, plain)):
-        files_by_table[_table_name(file, paths)].append(file)
+    table_files = (*sorted(delta_tables), *filter(_has_table_suffix, plain))
+    files_by_table = group_by(table_files, lambda file: _table_name(file, paths))
     if files_by_table.keys().isdisjoint(CONTENT):
         return {}
     with_status = []
     for file in others:
         fetch([file])
-        states = _parse_as_mq_output(file, sources)
+        one_file = Sources((file,), sources.named, sources.observer, sources.encoding)
+        states = all_states(parse_each_file(one_file, ignore_progress))
         if any(map(_has_definitions, states)):
             return {}
         if states:
@@ -72,17 +75,11 @@ def find_table_files(
         _require_whole_table(name, files[0])
     _reject_unread_tables(others, paths, sources)
     fetch(sources.files)
-    return dict(files_by_table)
+    return files_by_table
 
 
 def _has_table_suffix(file: Path) -> bool:
     return not _SUFFIXES.isdisjoint(suffix.lower() for suffix in file.suffixes)
-
-
-def _parse_as_mq_output(file: Path, sources: Sources) -> list[FileState]:
-    one_file = Sources((file,), sources.named, sources.observer, sources.encoding)
-    readings = parse_each_file(one_file, ignore_progress)
-    return [state for reading in readings for state in reading.states]
 
 
 def _has_definitions(state: FileState) -> bool:
@@ -101,7 +98,7 @@ def _table_name(file: Path, paths: Sequence[Path]) -> str:
         names.append(_stem(path))
         if path in paths:
             break
-    return next((name for name in names if name in CONTENT), names[0])
+    return next(iter(among(names, CONTENT)), names[0])
 
 
 def _require_whole_table(name: str, file: Path) -> None:

@@ -11,16 +11,15 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, copy_subject
-from clwl_spark.mq.read.mqsc import Command, parse_command
+from clwl_spark.mq.read.mqsc import parsed_commands
 from clwl_spark.mq.read.records import (
     Attributes,
     DisplayObject,
     FileState,
     Key,
-    ScriptCommand,
-    StatementError,
 )
 from clwl_spark.mq.read.values import PREFIX
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.sharing_groups import (
@@ -38,7 +37,7 @@ from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
 
-_DEFINITION_TABLES: Final = [table for table in GROUP_TABLES if table != QUEUE_STATUS.name]
+_DEFINITION_TABLES: Final = other_than(GROUP_TABLES, QUEUE_STATUS.name)
 
 
 def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileState]:
@@ -50,14 +49,13 @@ def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileS
     if not groups:
         yield from states
         return
-    shared = _shared_queues(base)
+    rows = base[QUEUES.name].filter(pc.field(c.QSGDISP) == SHARED)
+    shared = set(column_tuples(rows, c.QMGR, c.QUEUE))
     private = _private_queues(base)
     postponed: list[FileState] = []
     for state in states:
         yield state
-        for member in groups.members(state.qmgr):
-            if member == state.qmgr:
-                continue
+        for member in other_than(groups.members(state.qmgr), state.qmgr):
             own_states = [other for other in states if other.qmgr == member]
             effect = _effect_on_member(state, member, own_states, _queues_of(state.qmgr, shared))
             postponed += _spare_private_queues(effect, _queues_of(member, private), own_states)
@@ -67,7 +65,6 @@ def for_all_members(states: Sequence[FileState], base: Tables) -> Iterator[FileS
 
 
 def _queues_of(qmgr: str, queues: Iterable[tuple[str, str]]) -> set[Key]:
-    """Select one queue manager's queues from (queue manager, name) pairs, as keys of objects."""
     return {("queue", name) for owner, name in queues if owner == qmgr}
 
 
@@ -81,7 +78,7 @@ def _spare_private_queues(
     """
     effect.open[:] = [
         script
-        for script, command in _deferred_commands(effect.open)
+        for script, command in parsed_commands(effect.open)
         if (command.kind, command.name) not in private
     ]
     effect.pending.difference_update(private)
@@ -97,7 +94,7 @@ def _deletes(state: FileState, key: Key) -> bool:
     """Return whether a file deletes an object that it does not define."""
     return any(
         command.verb == "DELETE" and (command.kind, command.name) == key
-        for _, command in _deferred_commands(state.open)
+        for _, command in parsed_commands(state.open)
     )
 
 
@@ -135,7 +132,7 @@ def with_refreshed_copies(base: Tables, states: Sequence[FileState]) -> Tables:
     groups = Membership.of(base[QUEUE_MANAGERS.name])
     for state in states:
         is_member = pc.field(c.QMGR).isin(groups.members(state.qmgr))
-        for _, command in _deferred_commands(state.open):
+        for _, command in parsed_commands(state.open):
             if _is_of_group({**command.attributes, **command.kept}):
                 is_named = pc.field(c.SUBJECT) == copy_subject(command.kind, command.name)
                 captures = captures.filter(~(is_member & is_named))
@@ -162,7 +159,7 @@ def _effect_on_member(
         if is_of_group and not any(key in own.objects for own in own_states):
             effect.objects[key] = definition
 
-    for script, command in _deferred_commands(state.open):
+    for script, command in parsed_commands(state.open):
         key = (command.kind, command.name)
         if key in shared or _is_of_group({**command.attributes, **command.kept}):
             effect.open.append(script)
@@ -184,15 +181,6 @@ def _is_of_group(attributes: Attributes, *, is_shown: bool = False) -> bool:
     return qsgdisp == SHARED or (qsgdisp == GROUP and is_copied)
 
 
-def _deferred_commands(scripts: Iterable[ScriptCommand]) -> Iterator[tuple[ScriptCommand, Command]]:
-    """Yield each command that can be parsed, as it was written and in its parsed form."""
-    for script in scripts:
-        try:
-            yield script, parse_command(script.text, lenient=True)
-        except StatementError:
-            continue  # The member whose file has the command reports it.
-
-
 def _depths(state: FileState) -> Iterator[tuple[str, DisplayObject]]:
     """Yield each queue whose CURDEPTH a file shows, with a status that has only that."""
     for status in state.views:
@@ -200,12 +188,6 @@ def _depths(state: FileState) -> Iterator[tuple[str, DisplayObject]]:
         if status.kind == "qstatus" and depth:
             name = status.attributes.get("QUEUE") or status.attributes.get("QSTATUS", "")
             yield name, replace(status, attributes={"QUEUE": name, "CURDEPTH": depth})
-
-
-def _shared_queues(tables: Tables) -> set[tuple[str, str]]:
-    """Return (queue manager, name) of the queues with QSGDISP(SHARED)."""
-    rows = tables[QUEUES.name].filter(pc.field(c.QSGDISP) == SHARED)
-    return set(column_tuples(rows, c.QMGR, c.QUEUE))
 
 
 def _private_queues(tables: Tables) -> set[tuple[str, str]]:

@@ -17,6 +17,8 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.comparison import RowComparison
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import (
@@ -61,8 +63,13 @@ class SnapshotDifferences:
     def rows(self, table: str) -> DataFrame:
         """Return the rows of a configuration table that differ between consecutive snapshots."""
         if table not in self._rows:
-            changed = self._changed_rows(getattr(self.topology, table))
-            self._rows[table] = self._materialize(changed)
+            rows: DataFrame = getattr(self.topology, table)
+            content = other_than(rows.columns, c.SNAPSHOT_ID)
+            is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
+            # All columns are part of the key, so an altered row is one removal and one addition.
+            comparison = RowComparison(keys=[*PAIR, *content], columns={})
+            changed = comparison.paired_within(self.join_with_pairs(rows), is_later, kept=())
+            self._rows[table] = self._materialize(changed.select(c.SNAPSHOT_ID, *content))
         return self._rows[table]
 
     def join_with_pairs(self, table: DataFrame) -> DataFrame:
@@ -77,11 +84,7 @@ class SnapshotDifferences:
     def viewers(self, *tables: str) -> DataFrame:
         """List the queue managers whose view of `tables` changed since the previous snapshot."""
         # A queue manager's own attributes and channels decide what it sees, and so does its cache.
-        owners = [
-            self.owners(table)
-            for table in tables
-            if table in ("queue_managers", "cluster_channels")
-        ]
+        owners = map(self.owners, among(tables, ("queue_managers", "cluster_channels")))
         observers = [
             self.rows(table)
             .where(F.col(c.OBSERVER) != DEFAULT_OBSERVER)
@@ -93,15 +96,6 @@ class SnapshotDifferences:
     def owners(self, table: str) -> DataFrame:
         """List the queue managers whose objects in a table changed since the previous snapshot."""
         return self.rows(table).select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-
-    def _changed_rows(self, table: DataFrame) -> DataFrame:
-        """Return a DataFrame's rows that were added or removed between consecutive snapshots."""
-        content = [column for column in table.columns if column != c.SNAPSHOT_ID]
-        is_later = F.col(_FROM_SNAPSHOT) == F.col(c.SNAPSHOT_ID)
-        # All columns are part of the key, so an altered row is one removal and one addition.
-        comparison = RowComparison(keys=[*PAIR, *content], columns={})
-        rows = comparison.paired_within(self.join_with_pairs(table), is_later, kept=())
-        return rows.select(c.SNAPSHOT_ID, *content)
 
 
 _CHANNEL_KEY: Final = (c.QMGR, c.CHANNEL, c.CLUSTER)
@@ -250,7 +244,7 @@ def missing_reset_rows(
     Each is (queue manager, snapshot, previous snapshot). `reached` has, for each queue manager, how
     many of the first pairs it needs.
     """
-    qmgrs = sorted(qmgr for qmgr, count in reached.items() if count)
+    qmgrs = sorted(without_empty(reached))
     if not qmgrs:
         return []
     stored = _filter_to_pairs(source.in_memory(SNAPSHOT_RESETS.name, c.QMGR, qmgrs), pairs)

@@ -14,6 +14,7 @@ import xxhash
 from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.capture_files import CaptureFiles
@@ -22,7 +23,7 @@ from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.from_files import Files, parse_files
 from clwl_spark.snapshots.from_tables import find_table_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource, with_snapshot_id
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
@@ -45,6 +46,10 @@ class EarlierSnapshots(NamedTuple):
     source: TableSource
     refs: Sequence[SnapshotRef]
 
+    @property
+    def names(self) -> list[str]:
+        return [ref.snapshot_id for ref in self.refs]
+
 
 def check_snapshot_name(name: str) -> None:
     """Raise `UsageError` if the name is blank."""
@@ -64,7 +69,13 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
     """Read MQ definitions into a new snapshot, and return it with the `earlier` ones."""
     empty = MemoryTables(spark, {}, root="this topology")
     if isinstance(inputs, Files):
-        read = _read_files(replace(inputs, fields=fields, ignore=ignore))
+        parsed = parse_files(replace(inputs, fields=fields, ignore=ignore), _UNNAMED)
+        logger = structlog.get_logger()
+        for note in parsed.choices:
+            logger.warning("several captures", why=note)
+        for reject in parsed.rejects:
+            logger.warning("skipped", file=reject.file, line=reject.line, why=reject.reason)
+        read = parsed.tables
     else:
         # A topology from MQ's own output never loads the checks of tables.
         from clwl_spark.snapshots.from_frames import open_tables, snapshot_rows  # noqa: PLC0415
@@ -74,7 +85,7 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
     if name is None:
         name = _default_name(read, valid_from, earlier)
     check_snapshot_name(name)
-    tables = {table: _with_snapshot_id(rows, name) for table, rows in read.items()}
+    tables = {table: with_snapshot_id(rows, name) for table, rows in read.items()}
 
     snapshot_row = {
         c.SNAPSHOT_ID: name,
@@ -87,7 +98,12 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
 
     if earlier is None:
         return replace(empty, tables=tables)
-    _check_follows(earlier, name, valid_from)
+    last_start = earlier.refs[-1].valid_from
+    if valid_from is None or to_epoch_micros(valid_from) <= last_start:
+        shown = format_timestamp(from_epoch_micros(last_start))
+        raise UsageError(f"with `after`, specify a valid_from later than {shown}")
+    if name in earlier.names:
+        raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
     return replace(empty, tables=_append_to_earlier(earlier, tables))
 
 
@@ -100,22 +116,12 @@ def describe_dumps(files: Files) -> CaptureFiles:
     return CaptureFiles.of(newest_sources(sources), readings=(), zone=None)
 
 
-def _read_files(files: Files) -> Tables:
-    parsed = parse_files(files, _UNNAMED)
-    logger = structlog.get_logger()
-    for note in parsed.choices:
-        logger.warning("several captures", why=note)
-    for reject in parsed.rejects:
-        logger.warning("skipped", file=reject.file, line=reject.line, why=reject.reason)
-    return parsed.tables
-
-
 def _default_name(
     tables: Tables, valid_from: datetime | None, earlier: EarlierSnapshots | None
 ) -> str:
     """Name a snapshot by its content, and also by its start if an earlier one has that content."""
     name = _content_hash(tables)
-    is_taken = earlier is not None and any(ref.snapshot_id == name for ref in earlier.refs)
+    is_taken = earlier is not None and name in earlier.names
     if valid_from is None or not is_taken:
         return name
     start = f"{valid_from.astimezone(UTC):%Y%m%dT%H%M%S.%f}".removesuffix(".000000")
@@ -127,32 +133,18 @@ def _content_hash(tables: Tables) -> str:
     digest = xxhash.xxh64()
     for table in CONTENT:
         if rows := tables.get(table):
-            columns = [column for column in TABLES[table].names if column != c.SOURCE]
+            columns = other_than(TABLES[table].names, c.SOURCE)
             digest.update("\n".join([table, *_sorted_lines(rows, columns)]).encode())
     return digest.hexdigest()[:12]
 
 
 def _sorted_lines(rows: pa.Table, columns: Sequence[str]) -> list[str]:
     """Return each row as a line of text, without its lists, which Arrow cannot cast to text."""
-    flat_columns = [column for column in columns if not rows[column].type.num_fields]
-    cells = [rows[column].cast(pa.string()) for column in flat_columns]
+    cells = [
+        rows[column].cast(pa.string()) for column in columns if not rows[column].type.num_fields
+    ]
     lines = pc.binary_join_element_wise(*cells, "\0", null_handling="replace")
     return list(lines.sort().to_pylist())
-
-
-def _with_snapshot_id(rows: pa.Table, name: str) -> pa.Table:
-    position = rows.column_names.index(c.SNAPSHOT_ID)
-    return rows.set_column(position, rows.field(position), pa.repeat(name, rows.num_rows))
-
-
-def _check_follows(earlier: EarlierSnapshots, name: str, valid_from: datetime | None) -> None:
-    """Raise `UsageError` unless a snapshot starts after the earlier ones, and has a new name."""
-    last_start = earlier.refs[-1].valid_from
-    if valid_from is None or to_epoch_micros(valid_from) <= last_start:
-        shown = format_timestamp(from_epoch_micros(last_start))
-        raise UsageError(f"with `after`, specify a valid_from later than {shown}")
-    if any(ref.snapshot_id == name for ref in earlier.refs):
-        raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
 
 
 def _append_to_earlier(
@@ -160,7 +152,7 @@ def _append_to_earlier(
 ) -> dict[str, pa.Table | DataFrame]:
     """Add a later snapshot to the earlier ones. A table too large for the driver is a DataFrame."""
     source = earlier.source
-    names = [ref.snapshot_id for ref in earlier.refs]
+    names = earlier.names
     combined: dict[str, pa.Table | DataFrame] = {}
     for table in (*WRITABLE, SNAPSHOTS.name):
         new_rows = tables.get(table, source.arrow_schema(table).empty_table())

@@ -4,7 +4,7 @@ Source: CONTRACT, "Topology" (keys, allowed values, ranges).
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import reduce
 from typing import Final, NamedTuple
@@ -14,7 +14,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, TopologyError
-from clwl_spark.snapshots.comparison import CONTENT, NEW, OLD, WRITABLE, RowPair, stored_values
+from clwl_spark.snapshots.comparison import CONTENT, NEW, OLD, WRITABLE, stored_values
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
@@ -121,17 +121,12 @@ def inspect_parsed(
         changed[name] = frozenset([snapshot_id] if differs else [])
         unchanged_rows = old.num_rows - sum(pair.old is not None for pair in pairs)
         if pairs and TABLES[name].keys and unchanged_rows > len(pairs):
-            edits[name] = frame_at_hand(source.spark, _as_edits(pairs, rows.schema))
+            latest = pa.Table.from_pylist([pair.new or pair.old for pair in pairs], rows.schema)
+            is_deleted = pa.array([pair.new is None for pair in pairs])
+            edits[name] = frame_at_hand(source.spark, latest.append_column(IS_DELETED, is_deleted))
     frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
     counts = {name: rows.num_rows for name, rows in tables.items()}
     return Inspection(frames, counts, replaced, changed, frozenset(edits), edits)
-
-
-def _as_edits(pairs: Sequence[RowPair], schema: pa.Schema) -> pa.Table:
-    """Convert differing rows to the form that `rows_to_change` returns."""
-    latest = pa.Table.from_pylist([pair.new or pair.old for pair in pairs], schema)
-    is_deleted = pa.array([pair.new is None for pair in pairs])
-    return latest.append_column(IS_DELETED, is_deleted)
 
 
 def inspect_all(
@@ -200,7 +195,10 @@ def _summarize_changes(
 
     Grain: one row: the table's name, then the fields of `_TableSummary`.
     """
-    compared = _compared_columns(table)
+    comparison = stored_values(table.name)
+    compared = [
+        column for column in table.columns if column.name in (*comparison.keys, *comparison.columns)
+    ]
     new_rows = frame.select(*_select_uncast(compared, frame))
     if is_new:
         return _summarize_new_rows(table, new_rows, snapshot_ids)
@@ -254,24 +252,22 @@ def _key_violation(table: Table) -> Column:
     """Return a column with a key's first constraint violation or duplication as JSON, or null."""
     if not table.keys:
         return F.col("row_violation")
-    return F.coalesce("row_violation", _duplicate_key_violation(table))
+    reason = f"is part of a key ({', '.join(table.keys)}) that occurs more than once"
+    repeated = F.when(F.col("new") > 1, _violation_json(table.keys[-1], reason))
+    return F.coalesce("row_violation", repeated)
 
 
 def _first_violation(keys: Sequence[str], violation: Column) -> Column:
     """Aggregate to the key and JSON description of the first row that violates a constraint."""
-    row = F.struct(_key_text(keys).alias("row"), violation.alias("found"))
+    parts = [
+        F.concat(F.lit(f"{column}="), F.coalesce(F.col(column).cast("string"), F.lit("null")))
+        for column in keys
+    ]
+    row = F.struct(F.concat_ws(", ", *parts).alias("row"), violation.alias("found"))
     return F.min(F.when(violation.isNotNull(), row))
 
 
-def _compared_columns(table: Table) -> list[TableColumn]:
-    """Return a table's key columns, and those in which two stored rows can differ."""
-    comparison = stored_values(table.name)
-    names = {*comparison.keys, *comparison.columns}
-    return [column for column in table.columns if column.name in names]
-
-
 def _stored_rows(source: TableSource, table: Table, snapshot_ids: Sequence[str]) -> DataFrame:
-    """Read a table's stored rows of these snapshots."""
     return source.read_or_empty(table.name, c.SNAPSHOT_ID, snapshot_ids)
 
 
@@ -304,26 +300,9 @@ def _row_violation(table: Table, snapshot_ids: Sequence[str]) -> Column:
     return F.coalesce(*null_keys, other_snapshot, *failed_checks)
 
 
-def _duplicate_key_violation(table: Table) -> Column:
-    """Return the JSON violation where a key occurs more than once, or null."""
-    last = table.keys[-1]
-    reason = f"is part of a key ({', '.join(table.keys)}) that occurs more than once"
-    return F.when(F.col("new") > 1, _violation_json(last, reason))
-
-
 def _violation_json(column: str, reason: str) -> Column:
-    """Describe a constraint violation as JSON: the column, its value if any, and the reason."""
     value = F.col(column).cast("string")
     # As JSON, because Sail treats structs that differ in nullability as different types.
     return F.to_json(
         F.struct(F.lit(column).alias("column"), value.alias("value"), F.lit(reason).alias("why"))
     )
-
-
-def _key_text(columns: Iterable[str]) -> Column:
-    """Format a row's key as `column=value, ...`, including nulls."""
-    parts = [
-        F.concat(F.lit(f"{column}="), F.coalesce(F.col(column).cast("string"), F.lit("null")))
-        for column in columns
-    ]
-    return F.concat_ws(", ", *parts)

@@ -20,6 +20,7 @@ from clwl_spark.mq.read.records import BESIDE, PARTIAL, UNIFORM
 from clwl_spark.mq.read.security import rule_command
 from clwl_spark.mq.read.strict import rejection_reason
 from clwl_spark.mq.read.values import INCOMPLETE
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.definitions import (
     ObjectDefinition,
@@ -32,6 +33,7 @@ from clwl_spark.snapshots.definitions import (
     row_label,
     timestamp_attributes,
 )
+from clwl_spark.snapshots.qmgr_rows import defined_rows
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import columns as c
 
@@ -51,17 +53,16 @@ _COMMANDS: Final = {
     "cluster_channels": "DISPLAY CLUSQMGR(*) ALL\n",
     "queues": "DISPLAY QCLUSTER(*) ALL\n",
 }
-_DISPLAY_ONLY_TABLES: Final = frozenset(
-    {
-        "message_channel_status",
-        "listeners",
-        "channel_status",
-        "queue_status",
-        "application_status",
-        "subscriptions",
-    }
-)
-"""Tables whose rows are all written as DISPLAY output."""
+_CHANNEL_NAMES: Final = {"CHANNEL": c.CHANNEL, "CHLTYPE": c.CHLTYPE, "RQMNAME": c.REMOTE_QMGR}
+_DISPLAY_ONLY_TABLES: Final = {
+    "channel_status": _CHANNEL_NAMES,
+    "message_channel_status": _CHANNEL_NAMES,
+    "listeners": {"LISTENER": c.LISTENER},
+    "queue_status": {"QUEUE": c.QUEUE},
+    "application_status": {"APPLNAME": c.APPLNAME, "TYPE": c.STATUS_TYPE},
+    "subscriptions": {"SUB": c.SUB_NAME},
+}
+"""Tables whose rows are all written as DISPLAY output -> the columns that start a record."""
 
 _HEADER_LINES: Final = {
     "cluster_channels": "AMQ8441I: Display Cluster Queue Manager details.",
@@ -80,8 +81,7 @@ def display_output(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, l
     visible = {
         table: _rows_to_display(table, table_rows, qmgr) for table, table_rows in rows.items()
     }
-    qmgr_rows = rows.get("queue_managers", ())
-    definition = next((row for row in qmgr_rows if row.get(c.OBSERVER) == DEFAULT_OBSERVER), {})
+    definition = next(iter(defined_rows(rows, "queue_managers")), {})
 
     left_out: list[Omission] = []
     records = [_cluster_channel_record(qmgr, row) for row in visible.get("cluster_channels", [])]
@@ -118,19 +118,14 @@ def _cluster_object_records(
 
 def _status_records(visible: Mapping[str, Sequence[Row]]) -> Iterator[_Record]:
     """Yield the status of channels, listeners, queues and applications, and the subscriptions."""
-    for table in ("channel_status", "message_channel_status"):
+    for table in _DISPLAY_ONLY_TABLES:
         for row in visible.get(table, []):
-            yield _Record("channel_status", _chstatus_record(table, row))
-    for row in visible.get("listeners", []):
-        if row.get(c.STATUS):
-            attributes = _display_attributes(row, KEYWORDS["listeners"])
-            yield _Record("listeners", [("LISTENER", row[c.LISTENER]), *attributes])
-    for row in visible.get("queue_status", []):
-        yield _Record("queue_status", _qstatus_record(row))
-    for row in visible.get("application_status", []):
-        yield _Record("application_status", _apstatus_record(row))
-    for row in visible.get("subscriptions", []):
-        yield _Record("subscriptions", _subscription_record(row))
+            if table == "listeners" and not row.get(c.STATUS):
+                continue
+            pairs = [*_status_names(table, row), *_display_attributes(row, KEYWORDS[table])]
+            if table == "subscriptions":
+                pairs += timestamp_attributes(row, "ALT")
+            yield _Record(table.removeprefix("message_"), pairs)
 
 
 def _echoed_commands(
@@ -167,7 +162,7 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
     """Return a row's key without the queue manager that displayed it."""
-    return tuple(row.get(column) for column in KEYS[table] if column != c.OBSERVER)
+    return tuple(map(row.get, other_than(KEYS[table], c.OBSERVER)))
 
 
 def _with_defaults(table: str, row: Row, defined: Row) -> Row:
@@ -201,16 +196,14 @@ def _qmid_records(
     records = []
     for row in rows:
         if not row.get(c.QMID):
-            left_out.append(
-                omission_for("queue_managers", row, "", "DISPLAY CLUSQMGR shows the QMID")
-            )
+            why = "DISPLAY CLUSQMGR shows the QMID"
+            left_out.append(omission_for("queue_managers", row, "", why))
             continue
         read_back = definition if row[c.QMGR] == qmgr else {}
         left_out += [
             omission_for("queue_managers", row, column, "DISPLAY CLUSQMGR does not show it")
-            for column in KEYWORDS["queue_managers"]
-            if column != c.QMID
-            and _value_or_default(row, column) != _value_or_default(read_back, column)
+            for column in other_than(KEYWORDS["queue_managers"], c.QMID)
+            if _value_or_default(row, column) != _value_or_default(read_back, column)
         ]
         # Shown as a manually defined CLUSSDR, since such a one gives no other row.
         header = _clusqmgr_header(row[c.QMGR], "TO.IT", "CLUSTER", "CLUSSDR")
@@ -222,7 +215,6 @@ def _qmid_records(
 
 
 def _value_or_default(row: Row, column: str) -> object:
-    """Return a queue manager's attribute, or MQ's default if it is null."""
     value = row.get(column)
     return column_default("queue_managers", column) if value is None else value
 
@@ -236,12 +228,15 @@ def _cluster_object_record(table: str, row: Row) -> Pairs:
     """Build the DISPLAY QCLUSTER or TCLUSTER attributes of a cluster queue or topic."""
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
-        keywords = KEYWORDS["topics"]
     else:
         head = [("QUEUE", row[c.QUEUE]), *_cluster_type(row)]
-        keywords = KEYWORDS["queues"]
     host = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
-    return [*head, *host, *_display_attributes(row, keywords), *timestamp_attributes(row, "CLUS")]
+    return [
+        *head,
+        *host,
+        *_display_attributes(row, KEYWORDS[table]),
+        *timestamp_attributes(row, "CLUS"),
+    ]
 
 
 def _cluster_type(row: Row) -> Pairs:
@@ -253,33 +248,14 @@ def _cluster_type(row: Row) -> Pairs:
     return [("TYPE", "QCLUSTER"), ("CLUSQT", "QMGR" if is_alias else qtype)]
 
 
-def _chstatus_record(table: str, row: Row) -> Pairs:
-    """Convert a channel status row to the (keyword, value) pairs of DISPLAY CHSTATUS."""
-    head = [("CHANNEL", row[c.CHANNEL]), ("CHLTYPE", row[c.CHLTYPE])]
-    return [*head, ("RQMNAME", row[c.REMOTE_QMGR]), *_display_attributes(row, KEYWORDS[table])]
-
-
-def _qstatus_record(row: Row) -> Pairs:
-    """Convert a queue status row to the (keyword, value) pairs of DISPLAY QSTATUS."""
-    return [
-        ("QUEUE", row[c.QUEUE]),
-        ("TYPE", "QUEUE"),
-        *_display_attributes(row, KEYWORDS["queue_status"]),
-    ]
-
-
-def _apstatus_record(row: Row) -> Pairs:
-    """Convert an application status row to the (keyword, value) pairs of DISPLAY APSTATUS."""
-    head = [("APPLNAME", row[c.APPLNAME]), ("TYPE", row[c.STATUS_TYPE])]
-    if keyword := values.SUBJECTS.get(row[c.STATUS_TYPE]):
-        head.append((keyword, row[c.SUBJECT]))
-    return [*head, *_display_attributes(row, KEYWORDS["application_status"])]
-
-
-def _subscription_record(row: Row) -> Pairs:
-    """Convert a subscription's row to the (keyword, value) pairs of DISPLAY SUB."""
-    pairs = [("SUB", row[c.SUB_NAME]), *_display_attributes(row, KEYWORDS["subscriptions"])]
-    return [*pairs, *timestamp_attributes(row, "ALT")]
+def _status_names(table: str, row: Row) -> Pairs:
+    """Return the attributes that identify a displayed status or subscription."""
+    pairs = [(keyword, row[column]) for keyword, column in _DISPLAY_ONLY_TABLES[table].items()]
+    if table == "queue_status":
+        pairs.append(("TYPE", "QUEUE"))
+    if keyword := values.SUBJECTS.get(row.get(c.STATUS_TYPE, "")):
+        pairs.append((keyword, row[c.SUBJECT]))
+    return pairs
 
 
 def _display_attributes(row: Row, keywords: Mapping[str, str]) -> Pairs:
@@ -338,7 +314,7 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
     ]
     output, left_out = display_output(qmgr, {**rows, "subscriptions": other_subscriptions})
 
-    first_file = sorted(capture_comment(row) for row in rows.get("captures", ()))
+    first_file = sorted(map(capture_comment, rows.get("captures", ())))
     first_file += first_definitions
     first_file += _suspension_and_security_commands(defined)
     if output:

@@ -1,21 +1,22 @@
 """Reject a changed namelist if the snapshot does not record which objects use it."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from clwl_spark.mq.read.mqsc import parse_command
+from clwl_spark.mq.read.mqsc import Command, parsed_commands
 from clwl_spark.mq.read.records import (
     Definition,
     FileState,
     Reject,
-    ScriptCommand,
-    StatementError,
+    by_name,
+    definitions_of,
 )
 from clwl_spark.mq.read.values import (
     INCOMPLETE,
     PREFIX,
 )
 from clwl_spark.mq.syntax import unquote_list
+from clwl_spark.rows import only_keys, without_keys
 
 _NAMELIST_KEYWORDS: Final = ("CLUSNL", "REPOSNL")
 
@@ -30,9 +31,9 @@ def reject_unlinked_namelists(base: FileState, states: Sequence[FileState]) -> I
     their_clusters = [_object_clusters(definition, base) for definition in possible_users]
     linked = _linked_namelists(base, states)
     for state in states:
-        for namelist in state.objects.values():
-            members = _namelist_members(namelist)
-            if not members or namelist.name in linked:
+        for namelist in definitions_of([state], "namelist"):
+            members = set(unquote_list(namelist.attributes.get("NAMES", "")))
+            if not members or namelist.shown or namelist.name in linked:
                 continue
             if any(clusters and clusters != members for clusters in their_clusters):
                 reason = (
@@ -55,14 +56,12 @@ def _objects_with_unknown_namelist(
     }
     # A script's ALTER QMGR is never complete, but a snapshot with complete channels also has its
     # REPOSNL.
-    stores_reposnl = any(
-        definition.kind == "channel" and INCOMPLETE not in definition.attributes
-        for definition in base.objects.values()
-    )
-    for key, definition in base.objects.items():
-        if key in redefined or INCOMPLETE not in definition.attributes:
-            continue
-        if definition.kind == "qmgr" and stores_reposnl:
+    channels = definitions_of([base], "channel")
+    stores_reposnl = any(INCOMPLETE not in channel.attributes for channel in channels)
+    for definition in without_keys(base.objects, redefined).values():
+        if INCOMPLETE not in definition.attributes or (
+            definition.kind == "qmgr" and stores_reposnl
+        ):
             continue
         if not any(PREFIX + keyword in definition.attributes for keyword in _NAMELIST_KEYWORDS):
             yield definition
@@ -70,21 +69,14 @@ def _objects_with_unknown_namelist(
 
 def _linked_namelists(base: FileState, states: Sequence[FileState]) -> set[str]:
     """Return the namelists that the snapshot stores, or that the files refer to."""
-    names = {name for kind, name in base.objects if kind == "namelist"}
+    names = set(by_name(definitions_of([base], "namelist")))
     for state in states:
-        for definition in state.objects.values():
-            names.update(_namelists_in(definition.attributes))
+        commands = [command for _, command in parsed_commands(state.open)]
+        users: list[Definition | Command] = [*state.objects.values(), *commands]
+        for user in users:
+            names.update(only_keys(user.attributes, _NAMELIST_KEYWORDS).values())
         names.update(name for keyword, name in state.suspensions if keyword in _NAMELIST_KEYWORDS)
-        for command in state.open:
-            names.update(_namelists_in_command(command))
     return names
-
-
-def _namelist_members(definition: Definition) -> set[str]:
-    """Return the names in a namelist that is defined, not only displayed; else nothing."""
-    if definition.kind != "namelist" or definition.shown:
-        return set()
-    return set(unquote_list(definition.attributes.get("NAMES", ""))) - {""}
 
 
 def _object_clusters(definition: Definition, base: FileState) -> set[str]:
@@ -98,16 +90,3 @@ def _object_clusters(definition: Definition, base: FileState) -> set[str]:
         elif value:
             clusters.add(value)
     return clusters
-
-
-def _namelists_in(attributes: Mapping[str, str]) -> list[str]:
-    return [attributes[keyword] for keyword in _NAMELIST_KEYWORDS if keyword in attributes]
-
-
-def _namelists_in_command(command: ScriptCommand) -> list[str]:
-    """Return the namelists that one command refers to; none if it cannot be parsed."""
-    try:
-        attributes = parse_command(command.text, lenient=True).attributes
-    except StatementError:
-        return []
-    return _namelists_in(attributes)

@@ -11,7 +11,9 @@ from typing import Any, Final
 from clwl_spark.errors import InputError, did_you_mean
 from clwl_spark.mq.read.deployments import is_qmgr_name
 from clwl_spark.mq.text.encoding import decode
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.parsers import YamlError, load_yaml
+from clwl_spark.rows import without_nulls
 from clwl_spark.spark.filesystem.locations import is_store, source_name
 
 PROJECT_FILE: Final = ".clwl-project.yml"
@@ -68,7 +70,6 @@ class Project:
         return _comparable_path(file).is_relative_to(_comparable_path(self.root))
 
     def relative(self, file: str) -> PurePath:
-        """Return a file's path within the project's folder."""
         return _comparable_path(file).relative_to(_comparable_path(self.root))
 
     def entry(self, file: str) -> Entry:
@@ -106,12 +107,8 @@ class Project:
         earlier = load_project(root).entries
         earlier_values = [Entry(entry.path, values=entry.values) for entry in earlier]
         entries = (*earlier, *self.entries, *earlier_values)
-        values_files = dict(self.values_files)
-        for name in values_file_names(entries):
-            values = _read_values_file(root, name)
-            if values is not None:
-                values_files[name] = values
-        return Project(root, entries, values_files)
+        values_files = {name: _read_values_file(root, name) for name in values_file_names(entries)}
+        return Project(root, entries, {**self.values_files, **without_nulls(values_files)})
 
 
 def absolute_path(path: str | PurePath) -> Path:
@@ -178,9 +175,9 @@ def _parse_entry(item: object, location: str) -> Entry:
     """Parse and validate one item of `.clwl-project.yml`. `location` names it in errors."""
     if not isinstance(item, dict) or not isinstance(item.get("path"), str) or not item["path"]:
         raise InputError(f"{location} needs a path, which is a file, a folder or a pattern")
-    for key in item:
-        if key not in _KEYS:
-            raise InputError(f"{location} has the unknown key {key}; {did_you_mean(key, _KEYS)}")
+    if unknown := other_than(item, *_KEYS):
+        key = unknown[0]
+        raise InputError(f"{location} has the unknown key {key}; {did_you_mean(key, _KEYS)}")
 
     qmgrs = _as_list(item.get("qmgr"))
     for name in qmgrs:
@@ -202,7 +199,6 @@ def _parse_entry(item: object, location: str) -> Entry:
 
 
 def _parse_values(values: object, location: str) -> Mapping[str, str] | str:
-    """Parse one item of an entry's `values`: the name of a file, or names with values."""
     if isinstance(values, str):
         return values
     if isinstance(values, dict):
@@ -218,7 +214,6 @@ def _as_list(value: object) -> list[Any]:
 
 
 def values_file_names(entries: Sequence[Entry]) -> set[str]:
-    """Return the names of the files of template values that project entries refer to."""
     return {name for entry in entries for name in entry.values if isinstance(name, str)}
 
 

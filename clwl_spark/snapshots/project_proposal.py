@@ -5,7 +5,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import combinations
+from itertools import combinations, product, starmap
 from pathlib import Path, PurePath
 from typing import Final
 
@@ -23,6 +23,7 @@ from clwl_spark.mq.read.owners import (
     other_qmgr_in,
 )
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.project import PROJECT_FILE, Project, absolute_path
 from clwl_spark.spark.filesystem.locations import is_store, source_name
 
@@ -42,19 +43,17 @@ class _Proposal:
         """Return whether both groups of MQSC files define an object of the same name."""
         return any(
             defined_in(ours).keys() & defined_in(theirs).keys()
-            for ours in self.files
-            for theirs in other.files
+            for ours, theirs in product(self.files, other.files)
         )
 
     def is_peer(self, other: "_Proposal") -> bool:
         """Return whether two groups of files seem to be queue managers that talk to each other."""
-        return any(are_peers(ours, theirs) for ours in self.files for theirs in other.files)
+        return any(starmap(are_peers, product(self.files, other.files)))
 
     def belongs_with(self, other: "_Proposal") -> bool:
         """Return whether two groups of files seem to be parts of one queue manager."""
-        if self.folder != other.folder or self.qmgr != other.qmgr:
-            return False
-        return not self.is_peer(other) and not self.overlaps(other)
+        is_alike = (self.folder, self.qmgr) == (other.folder, other.qmgr)
+        return is_alike and not self.is_peer(other) and not self.overlaps(other)
 
 
 def error_with_proposal(
@@ -116,15 +115,22 @@ def propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[st
     default = declared[0] if len(declared) == 1 else ""
     proposals = _group_files(owners, files, default)
     _label_by_folder(proposals)
-    _name_remaining_qmgrs(proposals, default or "QM1")
+    # A group without a queue manager gets its label if it has a peer, and else the default.
+    for first, second in combinations(proposals, 2):
+        if first.is_peer(second):
+            for peer in (first, second):
+                from_label = re.sub(r"[^A-Z0-9]", "_", peer.label.upper())[-_MAX_NAME_LENGTH:]
+                peer.qmgr = peer.qmgr or from_label
+    for proposal in proposals:
+        proposal.qmgr = proposal.qmgr or default or "QM1"
 
+    by_qmgr = group_by(proposals, lambda proposal: proposal.qmgr)
     entries: dict[str, dict[str, str]] = {}
     for proposal in proposals:
         entry = {"qmgr": proposal.qmgr}
-        same_qmgr = [
-            other for other in proposals if other is not proposal and other.qmgr == proposal.qmgr
-        ]
-        if any(proposal.overlaps(other) for other in same_qmgr):
+        if any(
+            other is not proposal and proposal.overlaps(other) for other in by_qmgr[proposal.qmgr]
+        ):
             entry["environment"] = proposal.label
         for reading in proposal.files:
             entries[reading.source] = entry
@@ -143,25 +149,13 @@ def _label_by_folder(proposals: Sequence[_Proposal]) -> None:
         proposal.label = re.sub(r"[^\w.-]", "-", "-".join(parts) or proposal.label)
 
 
-def _name_remaining_qmgrs(proposals: Sequence[_Proposal], default: str) -> None:
-    """Give the groups without a queue manager the default, or their label if they have a peer."""
-    for first, second in combinations(proposals, 2):
-        if first.is_peer(second):
-            for peer in (first, second):
-                from_label = re.sub(r"[^A-Z0-9]", "_", peer.label.upper())[-_MAX_NAME_LENGTH:]
-                peer.qmgr = peer.qmgr or from_label
-    for proposal in proposals:
-        proposal.qmgr = proposal.qmgr or default
-
-
 def _guess_qmgr_name(owners: Owners, script: FileReading, default: str) -> str:
     """Guess a script's queue manager from its channels, its path and nearby files; '' if none."""
     path = PurePath(script.source)
     deployed_nearby: set[str] = set()
     for reading in owners.readings:
         if reading.deployment and PurePath(reading.source).parent == path.parent:
-            deployed_nearby.update(reading.deployment.resources, reading.deployment.names)
-    deployed_nearby.discard("")
+            deployed_nearby |= reading.deployment.qmgrs
     words_in_path = {*file_name_words(path), path.parent.name.upper()}
 
     # From the most to the least reliable.

@@ -19,8 +19,9 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import ATTRIBUTES, Role, columns_with_role
 from clwl_spark.mq.read.merge import KEYS
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QueueType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import (
@@ -71,7 +72,7 @@ def rows_as_json(source: TableSource, snapshot_id: str) -> DataFrame:
     """
     frames = []
     for name in CONTENT:
-        columns = [column for column in TABLES[name].names if column != c.SNAPSHOT_ID]
+        columns = other_than(TABLES[name].names, c.SNAPSHOT_ID)
         rows = source.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id])
         table = F.lit(name).alias(TABLE_COLUMN)
         row = F.to_json(F.struct(*columns)).alias(JSON_COLUMN)
@@ -80,7 +81,6 @@ def rows_as_json(source: TableSource, snapshot_id: str) -> DataFrame:
 
 
 def group_by_table(rows: Sequence[tuple[str, Row]]) -> dict[str, list[Row]]:
-    """Group (table name, row) pairs by table name."""
     tables: dict[str, list[Row]] = {}
     for table, row in rows:
         tables.setdefault(table, []).append(row)
@@ -122,7 +122,6 @@ class RowKey(tuple[str, ...]):
         return RowKey(self[:4])
 
     def in_cluster(self, cluster: str) -> "RowKey":
-        """Return the key of the same object's row in another cluster."""
         return RowKey((*self[:4], cluster))
 
     def seen_by(self, observer: str) -> "RowKey":
@@ -131,7 +130,6 @@ class RowKey(tuple[str, ...]):
 
 
 def make_key(table: str, *values: str) -> RowKey:
-    """Build a row's key from the values of its table's key columns, in order."""
     return RowKey((table, *values))
 
 
@@ -182,8 +180,16 @@ def is_displayed(row: Mapping[str, Any]) -> bool:
 
 
 def is_self_display(row: Mapping[str, Any]) -> bool:
-    """Return whether a row is a queue manager's display of one of its own objects."""
     return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
+
+
+def defined_rows(tables: Tables, table: str) -> list[Row]:
+    """Return a table's rows that are definitions, and not from a cluster cache's DISPLAY."""
+    return [row for row in tables.get(table, ()) if not is_displayed(row)]
+
+
+def rows_of(rows: Mapping[RowKey, Row], *tables: str) -> dict[RowKey, Row]:
+    return {key: row for key, row in rows.items() if key.table in tables}
 
 
 def as_displayed(table: str, row: Row) -> Row:
@@ -202,7 +208,6 @@ def as_displayed(table: str, row: Row) -> Row:
 
 
 def self_display_as_definitions(tables: Tables, qmgr: str) -> dict[str, list[Row]]:
-    """Return a queue manager's DISPLAY of its own objects as definition rows, by table."""
     by_table = {
         table: [
             {**row, c.OBSERVER: DEFAULT_OBSERVER}
@@ -211,7 +216,7 @@ def self_display_as_definitions(tables: Tables, qmgr: str) -> dict[str, list[Row
         ]
         for table in TABLES_WITH_VIEWS
     }
-    return {table: rows for table, rows in by_table.items() if rows}
+    return without_empty(by_table)
 
 
 def supersede_display(
@@ -229,8 +234,8 @@ def supersede_display(
         return
     displayed = rows[display_key]
     untouched = {*KEYS[display_key.table], *_ORIGIN_COLUMNS}
-    untouched |= {column for column in _UNDEFINED if stated.get(column) is None}
-    overriding = {column: value for column, value in stated.items() if column not in untouched}
+    untouched |= _UNDEFINED - without_nulls(stated).keys()
+    overriding = without_keys(stated, untouched)
     if key not in rows:
         rows[display_key] = {**displayed, **overriding}
         return

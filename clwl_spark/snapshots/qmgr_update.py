@@ -29,20 +29,20 @@ from clwl_spark.mq.read.assemble import (
 from clwl_spark.mq.read.base import restore_definitions
 from clwl_spark.mq.read.deployments import with_repository_names
 from clwl_spark.mq.read.merge import KEYS, merge_rows_by_key
-from clwl_spark.mq.read.mqsc import defined_name, parse_command
+from clwl_spark.mq.read.mqsc import defined_name, parsed_commands
 from clwl_spark.mq.read.records import (
     IN_PART,
     FileState,
     Reject,
     SourcedRow,
-    StatementError,
+    with_subtype,
 )
 from clwl_spark.mq.read.values import (
     DEFINITIONS_TABLE,
     overlay_definition_rows,
 )
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys, without_nulls
 from clwl_spark.snapshots.cluster_moves import (
     drop_redefined_channels,
     fill_memberships,
@@ -69,10 +69,12 @@ from clwl_spark.snapshots.qmgr_rows import (
     is_self_display,
     make_key,
     row_key,
+    rows_of,
     self_display_as_definitions,
     self_display_key,
     supersede_display,
 )
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
@@ -131,29 +133,22 @@ class Neighbours:
     def of(cls, base: Mapping[str, pa.Table], states: Iterable[FileState]) -> "Neighbours":
         """Collect all CLUSRCVRs and cluster topics from a snapshot and the new input files."""
         neighbours = cls()
-        neighbours._add_snapshot(base)
-        for state in states:
-            neighbours._add_file(state)
-        return neighbours
-
-    def _add_snapshot(self, tables: Mapping[str, pa.Table]) -> None:
-        if "topics" in tables:
-            for row in tables["topics"].to_pylist():
+        if "topics" in base:
+            for row in base["topics"].to_pylist():
                 if row[c.CLUSTER] and row[c.TOPICSTR] is not None:
-                    self.topics[row[c.CLUSTER], row[c.TOPIC]] = row[c.TOPICSTR]
-        if "cluster_channels" in tables:
-            defined = tables["cluster_channels"].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
-            for row in defined.select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist():
-                connames = self.receivers.setdefault(row[c.CHANNEL], {})
-                connames[row[c.QMGR]] = row[c.CONNAME] or ""
-
-    def _add_file(self, state: FileState) -> None:
-        self.topics.update(cluster_topics(state))
-        for channel in state.objects.values():
-            if channel.subtype == "CLUSRCVR":
-                connames = self.receivers.setdefault(channel.name, {})
-                earlier_conname = connames.get(state.qmgr, "")
-                connames[state.qmgr] = channel.attributes.get("CONNAME") or earlier_conname
+                    neighbours.topics[row[c.CLUSTER], row[c.TOPIC]] = row[c.TOPICSTR]
+        if "cluster_channels" in base:
+            defined = base["cluster_channels"].filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
+            for name, qmgr, conname in column_tuples(defined, c.CHANNEL, c.QMGR, c.CONNAME):
+                neighbours.receivers.setdefault(name, {})[qmgr] = conname or ""
+        for state in states:
+            neighbours.topics.update(cluster_topics(state))
+            for channel in with_subtype(state.objects.values(), "CLUSRCVR"):
+                connames = neighbours.receivers.setdefault(channel.name, {})
+                connames[state.qmgr] = channel.attributes.get("CONNAME") or connames.get(
+                    state.qmgr, ""
+                )
+        return neighbours
 
 
 def apply_qmgr_files(
@@ -164,17 +159,25 @@ def apply_qmgr_files(
     *,
     merging: bool,
 ) -> UpdatedRows:
-    """Apply a queue manager's parsed MQSC and DISPLAY files to its `earlier` snapshot rows."""
-    earlier = _without_filled_values(earlier)
+    earlier = {
+        table: [as_displayed(table, row) if is_self_display(row) else row for row in rows]
+        for table, rows in earlier.items()
+    }
     copies = {row_key(table, row): dict(row) for table, rows in earlier.items() for row in rows}
     updated = UpdatedRows(copies)
-    base = _earlier_definitions(earlier, qmgr)
+    listeners = as_defined(earlier.get("listeners", ()), earlier.get(DEFINITIONS_TABLE, ()))
+    base = restore_definitions({**earlier, "listeners": listeners}, qmgr, _FROM_SNAPSHOT)
     base.cluster_topics.update(neighbours.topics)
     states = [with_repository_names(state, neighbours.receivers) for state in states]
 
     # First the commands that change what the snapshot has, such as ALTER and DELETE.
     run = _run_files_on_base(base, states)
-    _apply_commands(updated, _base_rows(base), run.existing_rows, _command_locations(states))
+    _apply_commands(
+        updated,
+        _run_files_on_base(base, []).existing_rows,
+        run.existing_rows,
+        _command_locations(states),
+    )
     rejects = run.rejects
     if not merging:
         displayed = restore_definitions(
@@ -201,36 +204,20 @@ def apply_qmgr_files(
     if merging:
         updated.stated_keys |= new_repository_keys(updated.rows, earlier, qmgr)
     updated.used = updated.used or _has_accepted_command(states, rejects)
-    existing = {
-        (_KINDS[key.table], _object_name(key)) for key in updated.rows if key.table in _KINDS
-    }
+    existing = {(_KINDS[key.table], _object_name(key)) for key in rows_of(updated.rows, *_KINDS)}
     updated.rejects = [_with_consequence(reject, existing) for reject in (*rejects, *conflicts)]
     return updated
-
-
-def _without_filled_values(tables: Tables) -> Tables:
-    """Reduce a queue manager's display of its own objects to what DISPLAY showed."""
-    return {
-        table: [as_displayed(table, row) if is_self_display(row) else row for row in rows]
-        for table, rows in tables.items()
-    }
 
 
 def _has_accepted_command(states: Sequence[FileState], rejects: Sequence[Reject]) -> bool:
     """Return whether the files have a usable command of a kind that need not give a row."""
     rejected = {(reject.file, reject.line) for reject in rejects}
-    for state in states:
-        if state.suspensions or state.rules:
-            return True
-        if any((state.source, command.line) not in rejected for command in state.open):
-            return True
-    return False
-
-
-def _earlier_definitions(earlier: Tables, qmgr: str) -> FileState:
-    """Rebuild a queue manager's definitions from its rows, without its listeners' status."""
-    listeners = as_defined(earlier.get("listeners", ()), earlier.get(DEFINITIONS_TABLE, ()))
-    return restore_definitions({**earlier, "listeners": listeners}, qmgr, _FROM_SNAPSHOT)
+    return any(
+        state.suspensions
+        or state.rules
+        or any((state.source, command.line) not in rejected for command in state.open)
+        for state in states
+    )
 
 
 def _apply_rows(
@@ -273,8 +260,9 @@ def _drop_replaced_status(updated: UpdatedRows, qmgr: str, rows: Sequence[Source
 
 def _drop_unlisted_status(updated: UpdatedRows, rows: Sequence[SourcedRow]) -> None:
     """Drop the earlier status of whatever a later, complete DISPLAY no longer lists."""
-    captures = [row.values for row in rows if row.table == "captures"]
-    complete = {capture[c.SUBJECT] for capture in captures if capture[c.WHOLE]}
+    complete = {
+        row.values[c.SUBJECT] for row in rows if row.table == "captures" and row.values[c.WHOLE]
+    }
     if not complete:
         return
     listed = {row_key(row.table, row.values) for row in rows}
@@ -293,10 +281,8 @@ def _drop_unlisted_status(updated: UpdatedRows, rows: Sequence[SourcedRow]) -> N
 def _with_consequence(reject: Reject, existing: AbstractSet[tuple[str, str]]) -> Reject:
     """Add to a rejected DEFINE's reason whether the object keeps its definition or is missing."""
     rejected = _rejected_object(reject)
-    if rejected is None or reject.reason.endswith(IN_PART):
-        return reject
-    kind, name = rejected
-    if kind not in _KINDS.values():
+    kind, name = rejected or ("", "")
+    if kind not in _KINDS.values() or reject.reason.endswith(IN_PART):
         return reject
     consequence = "keeps its previous definition" if rejected in existing else "was not created"
     return replace(reject, reason=f"{reject.reason}; {kind} {name} {consequence}")
@@ -308,7 +294,6 @@ def _rejected_object(reject: Reject) -> tuple[str, str] | None:
 
 
 def _object_name(key: RowKey) -> str:
-    """Return the name of the MQ object that a row is about."""
     position = KEYS[key.table].index(OBJECT_TABLES[key.table].name)
     return str(key[1 + position])  # The table's name precedes the key columns.
 
@@ -329,19 +314,13 @@ class _CommandRun(NamedTuple):
 def _run_files_on_base(base: FileState, states: Sequence[FileState]) -> _CommandRun:
     """Run the commands in MQSC files on a queue manager's existing definitions."""
     rows, rejects = assemble_rows([base, *states])
-    return _CommandRun(
-        new_rows=[row for row in rows if row.file != _FROM_SNAPSHOT],
-        existing_rows={
-            row_key(row.table, row.values): row for row in rows if row.file == _FROM_SNAPSHOT
-        },
-        rejects=[reject for reject in rejects if reject.file != _FROM_SNAPSHOT],
-    )
-
-
-def _base_rows(base: FileState) -> dict[RowKey, SourcedRow]:
-    """Convert a queue manager's existing definitions into table rows by key."""
-    rows, _ = assemble_rows([base])
-    return {row_key(row.table, row.values): row for row in rows}
+    run = _CommandRun([], {}, [reject for reject in rejects if reject.file != _FROM_SNAPSHOT])
+    for row in rows:
+        if row.file == _FROM_SNAPSHOT:
+            run.existing_rows[row_key(row.table, row.values)] = row
+        else:
+            run.new_rows.append(row)
+    return run
 
 
 def _command_locations(states: Sequence[FileState]) -> _Locations:
@@ -350,11 +329,7 @@ def _command_locations(states: Sequence[FileState]) -> _Locations:
     for state in states:
         for (_keyword, name), (_is_suspended, line) in state.suspensions.items():
             locations["cluster", name] = f"{state.source}:{line}"
-        for script in state.open:
-            try:
-                command = parse_command(script.text, lenient=True)
-            except StatementError:
-                continue
+        for script, command in parsed_commands(state.open):
             locations[command.kind, command.name] = f"{state.source}:{script.line}"
     return locations
 
@@ -409,7 +384,7 @@ def _apply_commands_to_display(
     if not base.objects:
         return list(rejects)
     run = _run_files_on_base(base, states)
-    before = _base_rows(base)
+    before = _run_files_on_base(base, []).existing_rows
     for key in before.keys() - run.existing_rows.keys():
         if deleted_key := self_display_key(key, base.qmgr):
             updated.rows.pop(deleted_key, None)
@@ -515,16 +490,11 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: RowKey, values: Row) 
     if row.table == DEFINITIONS_TABLE and old and row.partial:
         values = overlay_definition_rows(old, values)
     columns = _stated_columns(row, values)
-    stated = values
-    if columns is not None:
-        stated = {column: value for column, value in values.items() if column in columns}
+    stated = values if columns is None else only_keys(values, columns)
     location = _new_source(row, values)
     if old is None:
-        updated.rows[key] = {
-            **values,
-            c.SOURCE: location + row.filtered,
-            c.ALTERED: row.stamp or None,
-        }
+        origin = {c.SOURCE: location + row.filtered, c.ALTERED: row.stamp or None}
+        updated.rows[key] = values | origin
         return stated
 
     # A row that states all columns replaces the old one. Any other is laid over it.
@@ -564,8 +534,6 @@ def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:
     """
     if row.table != "queue_managers":
         return row.known()
-    stated = frozenset(column for column, value in values.items() if value is not None)
+    stated = frozenset(without_nulls(values))
     is_dump = row.known() is None
-    if is_dump:
-        return stated | (values.keys() - _READ_ONLY_NAMES)
-    return stated
+    return stated | (values.keys() - _READ_ONLY_NAMES) if is_dump else stated

@@ -18,8 +18,9 @@ import pyarrow.compute as pc
 from clwl_spark.errors import IngestError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import FileState, PassedOver, Reject
-from clwl_spark.mq.read.texts import FileReading
-from clwl_spark.rows import Row
+from clwl_spark.mq.read.texts import FileReading, all_states
+from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.rows import Row, group_by, without_empty, without_keys
 from clwl_spark.snapshots.comparison import CONTENT, effective_values
 from clwl_spark.snapshots.completeness import Inventories
 from clwl_spark.snapshots.default_view import (
@@ -54,7 +55,7 @@ Tables = Mapping[str, pa.Table]
 
 ON_DEMAND: Final = frozenset(table.name for table in (CLUSTER_SENDERS, *ADMINISTRATION))
 """Tables that are created and reported only once a file gives them a row."""
-_COUNTED: Final = [table for table in CONTENT if table not in UNCOUNTED]
+_COUNTED: Final = other_than(CONTENT, *UNCOUNTED)
 _LINE_AND_NOTES: Final = re.compile(r":\d+(?:, .*)?$")
 """What follows the file's name in a row's source."""
 _QMGRS_PER_BATCH: Final = 20
@@ -120,7 +121,7 @@ def read_snapshot(
         IngestError: a file cannot be read, or its queue manager is unknown.
     """
     readings, notes = _parse_input(files, on_progress)
-    states = [state for reading in readings for state in reading.states]
+    states = all_states(readings)
     merging = merging or base is None
     stored = {table: _in_snapshot(table, (base or {}).get(table), snapshot_id) for table in CONTENT}
     earlier = stored if merging else with_refreshed_copies(stored, states)
@@ -133,6 +134,7 @@ def read_snapshot(
     rejects += effects.rejects
     given = sum(map(Counter, effects.given.values()), Counter[str]())
     is_separable = merging and not notes and not any(reading.ini for reading in readings)
+    repeatable = _repeatable_files(readings, effects.given, rejects, merge) if is_separable else {}
     return SnapshotContent(
         tables={table: rows.combine_chunks() for table, rows in tables.items()},
         given=reported_counts(given),
@@ -140,18 +142,12 @@ def read_snapshot(
         used=effects.used,
         passed=list_skipped(readings),
         changes={} if base is None else count_changes(stored, tables),
-        shown={
-            table: merge.completed[table]
-            for table in CLUSTER_OBJECT_TABLES
-            if merge.completed[table]
-        },
+        shown=without_empty({table: merge.completed[table] for table in CLUSTER_OBJECT_TABLES}),
         disagreements=tuple(merge.conflicts),
         qmgrs=frozenset(effects.given),
         notes=tuple(notes),
         is_separable=is_separable,
-        repeatable=_repeatable_files(readings, effects.given, rejects, merge)
-        if is_separable
-        else {},
+        repeatable=repeatable,
     )
 
 
@@ -184,9 +180,7 @@ def _repeatable_files(
             files[state.qmgr].append(reading.source)
             if state.open or has_several_qmgrs or reading.source in with_warnings:
                 excluded.add(state.qmgr)
-    return {
-        qmgr: QmgrFiles(names, given[qmgr]) for qmgr, names in files.items() if qmgr not in excluded
-    }
+    return {qmgr: QmgrFiles(files[qmgr], given[qmgr]) for qmgr in without_keys(files, excluded)}
 
 
 def _parse_input(
@@ -220,7 +214,6 @@ class _Effects:
     used: bool = False
 
     def add(self, qmgr: str, updated: UpdatedRows) -> None:
-        """Add the effects of one queue manager's files."""
         tables = (*CLUSTER_OBJECT_TABLES, CAPTURES.name)
         self.stated |= {key for key in updated.stated_keys if key.table in tables}
         self.given[qmgr] = updated.given
@@ -231,10 +224,8 @@ class _Effects:
 def _apply_files(
     states: Sequence[FileState], earlier: Tables, snapshot_id: str, *, merging: bool
 ) -> tuple[dict[str, pa.Table], _Effects]:
-    """Apply each queue manager's parsed files to its `earlier` rows, and return the new tables."""
-    states_by_qmgr: dict[str, list[FileState]] = defaultdict(list)
-    for state in states if merging else for_all_members(states, earlier):
-        states_by_qmgr[state.qmgr].append(state)
+    effective = states if merging else for_all_members(states, earlier)
+    states_by_qmgr = group_by(effective, lambda state: state.qmgr)
     qmgrs = list(states_by_qmgr)
     neighbours = Neighbours.of(earlier, states)
     owners = {table: row_owners(rows) for table, rows in earlier.items()}
@@ -299,18 +290,13 @@ def _has_displayed_rows(rows: pa.Table) -> bool:
 def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
     """Count the rows added, removed and changed in each table that differs between snapshots."""
     changes = {}
-    for table in _COUNTED:
-        if table not in after:
-            continue
+    for table in among(_COUNTED, after):
         pairs = effective_values(table, counts=True).pairs(before[table], after[table])
         if pairs:
             added = sum(old is None for old, _ in pairs)
             removed = sum(new is None for _, new in pairs)
-            changes[table] = {
-                "added": added,
-                "removed": removed,
-                "changed": len(pairs) - added - removed,
-            }
+            changed = len(pairs) - added - removed
+            changes[table] = {"added": added, "removed": removed, "changed": changed}
     return changes
 
 
@@ -320,7 +306,6 @@ def _arrow_schema(table: str) -> pa.Schema:
 
 
 def _as_tables(rows: Mapping[RowKey, Row]) -> Tables:
-    """Convert rows by key into an Arrow table for each table name."""
     by_table = defaultdict(list)
     for key, row in rows.items():
         by_table[key.table].append(row)
@@ -363,7 +348,7 @@ def remaining_rejects(
         outcome: the snapshot after the merge.
         before: its tables before the merge.
     """
-    read_again = {source_name(file) for file in sources.files}
+    read_again = set(map(source_name, sources.files))
     read_again |= {reject.file for reject in outcome.rejects}
     rows = lake.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot_id])
     stored = rows.select([column.name for column in fields(Reject)]).to_pylist()

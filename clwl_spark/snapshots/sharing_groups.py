@@ -9,6 +9,7 @@ Source: SEMANTICS S4.
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
@@ -16,10 +17,10 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES
+from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.read.captures import copy_subject
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType, QueueType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys, without_empty, without_nulls
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import is_from_repository
 from clwl_spark.snapshots.qmgr_rows import fill_from_definition, is_displayed, row_key
@@ -31,10 +32,10 @@ from clwl_spark.tables import columns as c
 GROUP: Final = "GROUP"
 COPY: Final = "COPY"
 _NAMED_BY: Final = {
-    **{
-        table: OBJECT_TABLES[table].name
-        for table in ("queues", "topics", "message_channels", "cluster_senders")
-    },
+    QUEUES.name: c.QUEUE,
+    "topics": c.TOPIC,
+    "message_channels": c.CHANNEL,
+    "cluster_senders": c.CHANNEL,
     DEFINITIONS.name: c.OBJECT,
     QUEUE_STATUS.name: c.QUEUE,
 }
@@ -54,7 +55,7 @@ class Membership(dict[str, str]):
         own_rows = queue_managers.filter(_is_own(pc.field)).to_pylist()
         # Definitions come first, so that a queue manager's own DISPLAY overrides them.
         groups = {row[c.QMGR]: row[c.QSGNAME] for row in sorted(own_rows, key=is_displayed)}
-        return cls((qmgr, group) for qmgr, group in sorted(groups.items()) if group)
+        return cls(sorted(without_empty(groups).items()))
 
     def named(self, group: str | None) -> tuple[str, ...]:
         """Return the sorted members of a group; none if there is no group of that name."""
@@ -127,7 +128,7 @@ class SharingGroups:
         for snapshot_id in in_groups[c.SNAPSHOT_ID].unique().to_pylist():
             of_snapshot = queue_managers.filter(pc.field(c.SNAPSHOT_ID) == snapshot_id)
             self._groups[snapshot_id] = Membership.of(of_snapshot)
-        self._qmgrs = sorted({qmgr for members in self._groups.values() for qmgr in members})
+        self._qmgrs = sorted(set[str]().union(*self._groups.values()))
 
     @classmethod
     def of(cls, source: TableSource, snapshot_ids: Sequence[str]) -> "SharingGroups":
@@ -182,7 +183,6 @@ class SharingGroups:
         return others.unionByName(frame_from_arrow(rows.sparkSession, of_groups))
 
     def _listed_as(self, *dispositions: str) -> set[MemberObject]:
-        """Return the objects that members list with one of these values of QSGDISP."""
         if not self:
             return set()
         return {
@@ -206,7 +206,6 @@ class SharingGroups:
         return is_named & _is_own(col) if c.OBSERVER in TABLES[table].names else is_named
 
     def _member_rows(self, table: str) -> pa.Table:
-        """Return the members' stored rows."""
         if table not in self._stored:
             self._stored[table] = self._read(table).filter(pc.field(c.QMGR).isin(self._qmgrs))
         return self._stored[table]
@@ -338,11 +337,7 @@ def _group_definition(
     definition = [row for row in by_member.get(best_member, ()) if _is_definition(row)]
     for member in sorted(partial):
         for row in filter(_is_definition, by_member.get(member, ())):
-            stated = {
-                column: row[column]
-                for column in ATTRIBUTES.get(table, ())
-                if row[column] is not None
-            }
+            stated = without_nulls(only_keys(row, ATTRIBUTES.get(table, ())))
             definition = [in_cluster | stated for in_cluster in definition]
     return definition
 
@@ -384,16 +379,18 @@ def _copied(table: str, definition: Sequence[Row], member: str, own: Iterable[Ro
         if is_displayed(row):
             copy[c.OBSERVER] = member
         rows.append(copy)
-    cached = [row for row in own if is_displayed(row) and not _is_definition(row)]
-    filled = [fill_from_definition(table, row | {c.QSGDISP: None}, rows[0]) for row in cached]
-    return rows + filled
+    return rows + [
+        fill_from_definition(table, row | {c.QSGDISP: None}, rows[0])
+        for row in own
+        if is_displayed(row) and not _is_definition(row)
+    ]
 
 
 def _with_one_depth(
     members: Iterable[str], statuses: Mapping[str, list[Row]]
 ) -> dict[str, list[Row]]:
     """Give each member the greatest CURDEPTH that one displayed. Handles remain its own."""
-    with_depth = [row for rows in statuses.values() for row in rows if row[c.CURDEPTH] is not None]
+    with_depth = [row for row in chain(*statuses.values()) if row[c.CURDEPTH] is not None]
     if not with_depth:
         return {}
     deepest = max(with_depth, key=lambda row: row[c.CURDEPTH])

@@ -3,8 +3,7 @@
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial, reduce
-from itertools import groupby
-from operator import attrgetter, or_
+from operator import attrgetter, itemgetter, or_
 from threading import Lock
 from typing import Any, Final, NamedTuple, Self, TypeVar
 
@@ -14,12 +13,19 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, TargetType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
-from clwl_spark.snapshots.table_source import TableSource, Values, column_tuples, select_rows
+from clwl_spark.snapshots.table_source import (
+    TableSource,
+    Values,
+    column_tuples,
+    select_rows,
+    with_snapshot_id,
+)
 from clwl_spark.snapshots.unique_keys import check_unique_keys
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
@@ -216,7 +222,7 @@ class Snapshot(TableSource):
         """Read a table into Arrow, and apply any simulated change; None if it is too large."""
         if self.head and self.source is self.head.source and table not in STATUS_TABLES:
             rows = self.head.held(table)
-            return None if rows is None else _with_snapshot_id(rows, self.snapshot_id)
+            return None if rows is None else with_snapshot_id(rows, self.snapshot_id)
         if not isinstance(self.source, Snapshot):
             return self._read_stored_table(table)
 
@@ -269,14 +275,12 @@ class Snapshot(TableSource):
         return (qmgr,)
 
     def select(self, table: str, condition: Condition = every_row) -> pa.Table:
-        """Return the rows of a table that meet a condition."""
         rows = self.held(table)
         if rows is None:
             return to_arrow(self.read_or_empty(table).where(condition(F.col)))
         return rows if condition is every_row else rows.filter(condition(pc.field))
 
     def distinct(self, table: str, columns: Sequence[str], condition: Condition = every_row) -> Any:  # noqa: ANN401
-        """Return the distinct values of some columns, as a list of tuples."""
         if self.held(table) is None:
             matching = self.read_or_empty(table).where(condition(F.col))
             rows = to_arrow(matching.select(*columns).distinct())
@@ -287,7 +291,7 @@ class Snapshot(TableSource):
     def names(self, table: str, column: str, condition: Condition = every_row) -> set[str]:
         """Return the distinct values of a text column, without blanks and nulls."""
         values = pc.unique(self.select(table, condition)[column])
-        return {value for value in values.to_pylist() if value}
+        return set(values.to_pylist()) - {"", None}
 
     def qmgrs(self) -> frozenset[str]:
         """Return the queue managers that have attributes, CLUSRCVRs or queues in the snapshot."""
@@ -349,9 +353,7 @@ class Snapshot(TableSource):
             return groups
         if self.head and self.last_to_edit(table.name) is self.head:
             return self._group_cache.setdefault(key, self.head.grouped(table, qmgr, column))
-        groups = {}
-        for row in self.lookup(table, c.QMGR, [qmgr]):
-            groups.setdefault(row[column], []).append(row)
+        groups = group_by(self.lookup(table, c.QMGR, [qmgr]), itemgetter(column))
         self._group_cache[key] = groups
         return groups
 
@@ -360,8 +362,7 @@ class Snapshot(TableSource):
         """Unmodelled attributes and refused DISPLAY commands, by queue manager."""
         if self.head and self.unedited is self:
             return self.head.caveats
-        caveats = read_caveats(self, self.snapshot_id)
-        return {qmgr: list(own) for qmgr, own in groupby(caveats, key=attrgetter("qmgr"))}
+        return group_by(read_caveats(self, self.snapshot_id), attrgetter("qmgr"))
 
     def qmgr(self, name: str) -> Row:
         """Return a queue manager's attributes; empty if the snapshot has none."""
@@ -374,7 +375,6 @@ class Snapshot(TableSource):
         return {receiver[c.CLUSTER] for receiver in receivers} - {""}
 
     def queue(self, qmgr: str, name: str) -> Row | None:
-        """Return a queue manager's definition of a queue, if it has one."""
         if cached := self._group_cache.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
             return cached[0]
         rows = self.lookup(QUEUES, c.QUEUE, [name], any_case=True)
@@ -399,7 +399,7 @@ class Snapshot(TableSource):
         for table in TOPOLOGY_DEFAULTS:
             rows = self.held(table)
             keys = list(TABLES[table].keys)
-            if rows is None or len(rows.group_by(keys, use_threads=False).aggregate([])) < len(
+            if rows is None or rows.group_by(keys, use_threads=False).aggregate([]).num_rows < len(
                 rows
             ):
                 read_checked_topology(self, [self.snapshot_id])
@@ -498,7 +498,6 @@ class Snapshot(TableSource):
 
     @property
     def is_local(self) -> bool:
-        """Whether this process can read the source's tables without Spark."""
         return self.source.is_local
 
 
@@ -554,11 +553,6 @@ def _filters_without_topics(senders: _SenderFilters, hosts: set[str]) -> dict[st
     }
 
 
-def _with_snapshot_id(rows: pa.Table, snapshot_id: str) -> pa.Table:
-    position = rows.column_names.index(c.SNAPSHOT_ID)
-    return rows.set_column(position, c.SNAPSHOT_ID, pa.repeat(snapshot_id, rows.num_rows))
-
-
 def _look_up_in_frame(rows: DataFrame, lookup: _Lookup, values: list[str]) -> DataFrame:
     """Select the rows that have one of the values, in the view that the lookup asks for."""
     column = F.upper(lookup.column) if lookup.any_case else F.col(lookup.column)
@@ -586,7 +580,7 @@ def _look_up_in_arrow(rows: pa.Table, lookup: _Lookup, values: list[str]) -> pa.
 
 def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:
     """Keep one row per MQ object, in key order and with MQ's defaults in place of nulls."""
-    key_columns = [column for column in table.keys if column != c.OBSERVER]
+    key_columns = other_than(table.keys, c.OBSERVER)
     defaults = FILLED_DEFAULTS.get(table.name, {})
     by_key = {}
     # Definitions come first, so that the owner's DISPLAY of an object replaces them (S2).

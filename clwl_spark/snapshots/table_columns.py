@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
 from clwl_spark.mq.attributes import KEYWORDS
+from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.tables import STATUS_TABLES, TABLES, VIEWS, Table
 from clwl_spark.tables import columns as c
@@ -126,7 +128,7 @@ class UnmatchedColumnsError(MissingColumnsError):
 def _defaulted(table: str, match: Match) -> list[str]:
     """Return the attributes that decide MQ's choice, and that no field of a table supplies."""
     supplied = {*match.labels, *(name for name in INHIBITED if INHIBITED[name] in match.labels)}
-    return [name for name in _CHOOSING if name in TABLES[table].names and name not in supplied]
+    return other_than(among(_CHOOSING, TABLES[table].names), *supplied)
 
 
 def require_table_name(name: object) -> Table:
@@ -141,7 +143,7 @@ def require_table_name(name: object) -> Table:
 
 def readable_columns(table: Table) -> list[str]:
     """Return the names under which a table's fields can be read."""
-    inhibited = [INHIBITED[column] for column in table.names if column in INHIBITED]
+    inhibited = [INHIBITED[column] for column in among(table.names, INHIBITED)]
     namelist = [CLUSNL] * (c.CLUSTER in table.keys)
     channel_type = [c.CHLTYPE] * (table.name in CHANNEL_TYPES)
     return [*table.names, *inhibited, *namelist, *channel_type, AS_OF, VALID_TO, IS_DELETED]
@@ -193,11 +195,11 @@ def match_columns(
     # A field with the name of a column that the user has emptied is ignored on request.
     emptied = [found[column] for column, name in stated.items() if not name]
     found |= {column: by_name.get(name) for column, name in stated.items()}
-    matched = _by_polarity({column: label for column, label in found.items() if label})
+    matched = _by_polarity(without_empty(found))
 
-    others = [label for label in by_name.values() if label not in (*matched.values(), *emptied)]
+    others = other_than(by_name.values(), *matched.values(), *emptied)
     required = _required(table, matched, has_others=bool(others))
-    missing = [name for name in required if labels and name not in (*matched, *stated)]
+    missing = other_than(required, *matched, *stated) if labels else []
     unused = [label for label in others if not _is_ignored(table, label, ignore)]
     unclear_flags = [
         column
@@ -234,7 +236,7 @@ def _find_label(table: Table, column: str, labels: Sequence[str]) -> str | None:
     """Find a column by its name, or else by its MQSC keyword, such as PUT for put_enabled."""
     keyword = KEYWORDS.get(table.name, {}).get(column, column)
     names = (column, keyword, *_OTHER_KEYWORDS.get(column, ()))
-    spellings = [_letters(name) for name in names if name not in _EVERYDAY_WORDS]
+    spellings = map(_letters, other_than(names, *_EVERYDAY_WORDS))
     exact = (label for label in labels if label.strip().lower() == column)
     similar = (label for name in spellings for label in labels if _letters(label) == name)
     return next(exact, None) or next(similar, None)
@@ -264,7 +266,7 @@ def _by_polarity(labels: Mapping[str, str]) -> dict[str, str]:
 
 def _required(table: Table, matched: Collection[str], *, has_others: bool) -> list[str]:
     filled_in = (c.SNAPSHOT_ID,) if table is VIEWS else (c.SNAPSHOT_ID, c.OBSERVER)
-    keys = [key for key in table.keys if key not in filled_in]
+    keys = other_than(table.keys, *filled_in)
     # If the status were in an ignored column, a channel that is down would count as available.
     status = [c.STATUS] * (table.name in STATUS_TABLES and has_others)
     return [*keys, *status, *[AS_OF] * (VALID_TO in matched)]

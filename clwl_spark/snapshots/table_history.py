@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
-from itertools import accumulate, groupby, pairwise
+from itertools import accumulate, chain, groupby, pairwise
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -20,7 +20,9 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError
-from clwl_spark.mq.attributes import ATTRIBUTES, Role
+from clwl_spark.mq.attributes import Role, columns_with_role
+from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.from_frames import UserTable
 from clwl_spark.snapshots.table_columns import AS_OF, VALID_TO
 from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows, convert_values
@@ -80,7 +82,7 @@ class TableHistory:
         self._first_passes: dict[datetime, datetime] = {}
         """Each time that an ambiguous local time can mean -> the earlier of the two."""
 
-        parsed = [self._interval(group) for group in _group_by_time(table)]
+        parsed = map(self._interval, _group_by_time(table))
         self._intervals = _with_exclusive_ends([interval for interval in parsed if interval])
         times = {time for _, start, end in self._intervals for time in (start, end)}
         self._times = sorted(times - {_NEVER})
@@ -189,8 +191,7 @@ class TableHistory:
         """Describe the period that a repeated hour leaves in doubt; '' if nothing changes in it."""
         position = times.index(hour[0])
         captures, _ = self._captures([*times[:position][-1:], *hour])
-        attributes = ATTRIBUTES.get(self._table.table.name, {}).values()
-        counts = [attribute.column for attribute in attributes if attribute.role is Role.COUNT]
+        counts = list(columns_with_role(self._table.table.name, Role.COUNT))
         digests = [content_digest(rows.drop_columns(counts)) for rows in captures.values()]
         # A row that ends before the local time of its start is in none of the captures.
         is_hidden = any(start == end and start in hour for _, start, end in self._intervals)
@@ -209,8 +210,8 @@ class TableHistory:
         texts, positions = self._rows_at(sorted(set(sources.values())))
         chosen = [self._of_pass(texts, positions[sources[time]], time) for time in times]
         names = pa.array(map(format_timestamp, times))
-        cells = names.take(np.repeat(np.arange(len(times)), [len(rows) for rows in chosen]))
-        texts = texts.take(pa.array([row for rows in chosen for row in rows], pa.int64()))
+        cells = names.take(np.repeat(np.arange(len(times)), list(map(len, chosen))))
+        texts = texts.take(pa.array(list(chain(*chosen)), pa.int64()))
         texts = texts.append_column(AS_OF, cells)
         rows, invalid = clean_rows(self._table.table, texts, self._table.unclear_flags)
 
@@ -224,7 +225,7 @@ class TableHistory:
         """Choose among the rows of a local time that stands for two times."""
         if time not in self._first_passes:
             return positions
-        columns = [key for key in self._table.table.keys[1:] if key in texts.column_names]
+        columns = among(self._table.table.keys[1:], texts.column_names)
         keys = texts.select(columns).take(pa.array(positions, pa.int64())).to_pylist()
         by_key = defaultdict(list)
         for position, key in zip(positions, keys, strict=True):
@@ -241,7 +242,7 @@ class TableHistory:
             group: times[bisect_left(times, start) : bisect_left(times, end)]
             for group, start, end in self._intervals
         }
-        wanted = [group for group, span in spans.items() if span]
+        wanted = without_empty(spans)
         texts = self._texts_at({group.spellings[0] for group in wanted})
         columns = _time_columns(self._table)
         numbered = texts.select(columns).append_column("row", pa.array(np.arange(texts.num_rows)))
@@ -292,13 +293,13 @@ def uncertain_period(fingerprint: str) -> tuple[datetime, datetime | None] | Non
 
 
 def _time_columns(table: UserTable) -> list[str]:
-    return [column for column in (AS_OF, VALID_TO) if column in table.columns]
+    return among((AS_OF, VALID_TO), table.columns)
 
 
 def _group_by_time(table: UserTable) -> Iterator[_Group]:
     texts = table.texts
     times = _time_columns(table)
-    content = [column for column in table.columns if column not in (*times, c.SNAPSHOT_ID)]
+    content = other_than(table.columns, *times, c.SNAPSHOT_ID)
     if isinstance(texts, DataFrame):
         # xxhash64 skips nulls, so a value that moves to the next column needs its name in the hash.
         row_hash = F.xxhash64(F.to_json(F.struct(*content))).cast("decimal(20,0)")

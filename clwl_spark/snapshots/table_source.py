@@ -12,9 +12,11 @@ from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import among
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, where_greatest
 from clwl_spark.tables import TABLES
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import to_arrow_schema
 
 Values = Sequence[str] | Sequence[int]
@@ -125,7 +127,6 @@ class TableSource(ABC):
         return list(where_greatest(self.in_memory(table), column).to_pylist())
 
     def count(self, table: str) -> int:
-        """Count the rows of a table."""
         return self.read_or_empty(table).count()
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
@@ -176,11 +177,9 @@ class MemoryTables(WritableSource):
 
     @property
     def is_local(self) -> bool:
-        """Whether this process can read any underlying source's tables without Spark."""
         return self.base is None or self.base.is_local
 
     def add_rows(self, table: str, rows: DataFrame | pa.Table) -> None:
-        """Append rows to a table in memory."""
         schema = self.declared_schema(table)
         if isinstance(rows, DataFrame):
             in_memory = rows_at_hand(rows)
@@ -193,13 +192,11 @@ class MemoryTables(WritableSource):
         return None if table in self.tables else self.base
 
     def exists(self, table: str) -> bool:
-        """Return whether the table is held here or exists in the underlying source."""
         if other := self._delegate(table):
             return other.exists(table)
         return table in self.tables
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
-        """Return whether the table can be read without a Spark query."""
         if other := self._delegate(table):
             return other.reads_directly(table, column, values)
         return not isinstance(self.tables.get(table), DataFrame)
@@ -225,7 +222,6 @@ class MemoryTables(WritableSource):
         return None if isinstance(rows, DataFrame) else select_rows(rows, column, values, names)
 
     def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
-        """Return a table's rows as a DataFrame; empty if the table is missing."""
         if other := self._delegate(table):
             return other.read_or_empty(table, column, values)
         rows = self.tables.get(table)
@@ -235,16 +231,19 @@ class MemoryTables(WritableSource):
 
 
 def select_rows(rows: pa.Table, column: str, values: Values, names: Sequence[str] = ()) -> pa.Table:
-    """Select the rows that have one of the values in a column, and the columns in `names`."""
     if column:
         rows = rows.filter(pc.is_in(rows[column], pa.array(values, rows[column].type)))
     if names:
-        rows = rows.select([name for name in rows.column_names if name in names])
+        rows = rows.select(among(rows.column_names, names))
     return rows
 
 
+def with_snapshot_id(rows: pa.Table, snapshot_id: str) -> pa.Table:
+    position = rows.column_names.index(c.SNAPSHOT_ID)
+    return rows.set_column(position, rows.field(position), pa.repeat(snapshot_id, rows.num_rows))
+
+
 def column_tuples(rows: pa.Table, *columns: str) -> list[tuple[Any, ...]]:
-    """Return each row's values in some columns, as a tuple."""
     return list(zip(*(rows[column].to_pylist() for column in columns), strict=True))
 
 

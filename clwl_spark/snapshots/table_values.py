@@ -18,6 +18,7 @@ from clwl_spark.mq.read.assemble import fill_remote_qmgrs
 from clwl_spark.mq.read.records import SourcedRow, StatementError
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.values import check_name
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.snapshots.table_columns import (
     AS_OF,
     CHANNEL_TYPES,
@@ -218,9 +219,8 @@ def complete_snapshot(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
 def without_blank_rows(texts: pa.Table, ignored: str | None = AS_OF) -> pa.Table:
     """Drop the rows without any value. In a history, such a row says that the table was empty."""
     has_value = pc.scalar(False)
-    for name in texts.column_names:
-        if name != ignored:
-            has_value |= pc.utf8_trim(pc.field(name), characters=PADDING) != ""
+    for name in other_than(texts.column_names, ignored):
+        has_value |= pc.utf8_trim(pc.field(name), characters=PADDING) != ""
     return texts.filter(has_value)
 
 
@@ -249,7 +249,7 @@ def _invalid_rows(
 
 
 def _keys_in(table: Table, rows: pa.Table) -> list[str]:
-    return [key for key in (*table.keys[1:], AS_OF) if key in rows.column_names]
+    return among((*table.keys[1:], AS_OF), rows.column_names)
 
 
 def _with_queue_types(rows: pa.Table) -> pa.Table:
@@ -291,7 +291,7 @@ def _is_null_word(cells: pa.ChunkedArray) -> pa.ChunkedArray:
 
 def _distinct(rows: pa.Table) -> pa.Table:
     """Keep the first of the rows that are equal, wherever each of them came from."""
-    content = [name for name in rows.column_names if name != c.SOURCE]
+    content = other_than(rows.column_names, c.SOURCE)
     numbered = rows.append_column("position", pa.array(np.arange(rows.num_rows)))
     firsts = numbered.group_by(content, use_threads=False).aggregate([("position", "min")])
     return rows.take(firsts["position_min"].sort())
@@ -320,7 +320,7 @@ def _convert_cells(
 def _parser(table: Table, column: Column, *, are_names_checked: bool) -> _Parser:
     attribute = ATTRIBUTES.get(table.name, {}).get(column.name)
     if column.type in ("int", "bigint"):
-        allowed = attribute.values if attribute and column.check else _INT_RANGE
+        allowed = attribute and column.check and attribute.values
         return partial(_parse_number, allowed if isinstance(allowed, range) else _INT_RANGE)
 
     words = attribute.words if attribute else {}

@@ -185,7 +185,6 @@ class _Resolver:
         self.inhibited: Resolution | None = None
 
     def end(self, kind: str, reason: int = 0, xmitq: str | None = None) -> Resolution:
-        """Build the result of name resolution from the queue and queue manager reached."""
         if self.bind_default is not None:
             bind_default = self.bind_default
         elif kind == PlanKind.QUEUE and reason == 0:
@@ -198,7 +197,6 @@ class _Resolver:
     def fail(
         self, reason: Reason, step: FailedStep, at: str, kind: str | None = None
     ) -> Resolution:
-        """Build the result of a name resolution that fails with `reason` at the object `at`."""
         if kind is None:
             kind = PlanKind.QMGR if self.qmgr else PlanKind.QUEUE
         xmitq = at if kind == PlanKind.XMITQ else None
@@ -216,7 +214,6 @@ class _Resolver:
             self.inhibited = self.fail(Reason.PUT_INHIBITED, step, at)
 
     def visit(self) -> None:
-        """Add the current queue and queue manager names to the path of the name resolution."""
         self.visited.add((self.name, self.qmgr))
         self.path.append(f"{self.name}@{self.qmgr}" if self.qmgr else self.name)
 
@@ -242,7 +239,6 @@ class _Resolver:
         return self._resolve_qmgr_name()
 
     def _fail_as_loop(self) -> Resolution:
-        """Return the failure (reason 2189) of a name resolution that goes round in a loop."""
         return self.fail(Reason.CLUSTER_RESOLUTION_ERROR, FailedStep.LOOP, self.qmgr or self.name)
 
     def _resolve_queue_name(self) -> Resolution | None:

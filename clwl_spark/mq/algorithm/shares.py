@@ -55,7 +55,7 @@ def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
         return [Fraction(1)] + [Fraction(0)] * (len(routes) - 1)
     remote = [route for route in routes if not route.is_local]
     if len(remote) <= mruc:
-        return _shares_among(routes, list(range(len(routes))))
+        return _shares_among(routes, range(len(routes)))
     return _shares_among(routes, _stable_recent_routes(routes, mruc))
 
 
@@ -125,7 +125,6 @@ def _next_route(
 
 
 def _channel_keys(routes: Sequence[Route], kept: Sequence[int]) -> frozenset[ChannelKey]:
-    """Return the (queue manager, channel) pairs of the routes at the indexes `kept`."""
     return frozenset(routes[index].key for index in kept)
 
 

@@ -8,6 +8,7 @@ from typing import Final, Literal, NamedTuple
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
+from clwl_spark.rows import without_empty
 
 _DUMP: Final = r"[0-9A-Fa-f]{8}:[ \xa0]{1,3}[0-9A-Fa-f]{2}"
 _SIGNS: Final = (
@@ -90,12 +91,12 @@ class _Message:
     fields: dict[str, str] = field(default_factory=dict)
     data: bytes = b""
     has_data: bool = False
-    has_gap: bool = False
+    lacks_line: bool = False
 
     def append(self, token: re.Match[str]) -> None:
         """Add a line of a browsed message's dumped data, keeping only enough for its header."""
         self.has_data = True
-        if self.has_gap or len(self.data) >= _XQH_BYTES:
+        if self.lacks_line or len(self.data) >= _XQH_BYTES:
             return
         try:
             if token["string"] is not None:
@@ -103,10 +104,10 @@ class _Message:
             else:
                 data = bytes.fromhex(token["dump"] or token["hex"])
         except ValueError:
-            self.has_gap = True
+            self.lacks_line = True
             return
-        self.has_gap = bool(token["offset"]) and int(token["offset"], 16) != len(self.data)
-        if not self.has_gap:
+        self.lacks_line = bool(token["offset"]) and int(token["offset"], 16) != len(self.data)
+        if not self.lacks_line:
             self.data = (self.data + data)[:_XQH_BYTES]
 
 
@@ -214,11 +215,8 @@ def _decode_header(message: _Message) -> tuple[HeldMessageKey, str] | None:
         qmgr = text(60) if len(data) >= _DLH_QUEUE_END + 48 else ""
         key = HeldMessageKey(*location, text(12), qmgr, int.from_bytes(data[8:12], order))
         # If a line is missing, these offsets hold the body. The date shows that none is.
-        more = (
-            {"PutApplName": text(128, 28), "PutDate": text(156, 8)}
-            if text(156, 8).isdigit()
-            else {}
-        )
+        has_date = text(156, 8).isdigit()
+        more = {"PutApplName": text(128, 28), "PutDate": text(156, 8)} if has_date else {}
         more |= {x: message.fields.get(x, "") for x in ("ReplyToQ", "ReplyToQMgr")}
     elif text(0, 4) == "XQH" and len(data) >= _XQH_NAMES_END:
         digits = message.fields.get("CorrelId", "")
@@ -231,4 +229,4 @@ def _decode_header(message: _Message) -> tuple[HeldMessageKey, str] | None:
         return None
     if not _NAME.fullmatch(key.dest_queue + key.dest_qmgr):
         return None
-    return key, " ".join(f"{name}({value})" for name, value in more.items() if value)
+    return key, " ".join(f"{name}({value})" for name, value in without_empty(more).items())

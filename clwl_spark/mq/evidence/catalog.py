@@ -74,9 +74,11 @@ def _load_catalog() -> dict[str, Any]:
 
 @cache
 def _meanings_by_id() -> dict[str, Meaning]:
-    """Map each known MQ message ID, such as AMQ9202, to its explanation and fix."""
-    every = [Meaning(kind, **fields) for kind, fields in _load_catalog()["messages"].items()]
-    return {message_id: x for x in every for message_id in x.ids}
+    meanings: dict[str, Meaning] = {}
+    for kind, fields in _load_catalog()["messages"].items():
+        meaning = Meaning(kind, **fields)
+        meanings |= dict.fromkeys(meaning.ids, meaning)
+    return meanings
 
 
 @cache
@@ -118,10 +120,9 @@ def client_cause(key: str) -> ClientCause:
 
 def client_cause_in(text: str, reason: int) -> str:
     """Return the catalog key of the cause in a stack trace of a failed MQ connection, or ''."""
-    causes = (
-        _load_catalog()["client_causes"] if reason in _load_catalog()["connection_reasons"] else {}
-    )
-    return next((key for key, x in causes.items() if re.search(x["sign"], text)), "")
+    catalog = _load_catalog()
+    causes = catalog["client_causes"] if reason in catalog["connection_reasons"] else {}
+    return next((key for key, cause in causes.items() if re.search(cause["sign"], text)), "")
 
 
 def parse_reason(reason: str | int) -> int:

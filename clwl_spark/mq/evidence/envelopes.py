@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
-from clwl_spark.mq.text.parsers import DECODER
+from clwl_spark.mq.text.parsers import DECODER, numbered_rows
 
 _TEXT_FIELDS: Final = (
     "_raw", "log", "textpayload", "logmessage", "logentry", "log_s", "line", "@message",
@@ -114,19 +114,14 @@ class Unwrapper:
 
     def _csv_records(self, block: str, first_line: int) -> Iterator[_Record]:
         """Yield the log records in a chunk of a log tool's CSV export, and report damaged rows."""
-        rows, line = csv.reader(io.StringIO(block), delimiter=self._delimiter), first_line
-        while True:
-            try:
-                row = next(rows)
-            except StopIteration:
-                return
-            except csv.Error:
+        for line, row in numbered_rows(
+            csv.reader(io.StringIO(block), delimiter=self._delimiter), first_line
+        ):
+            if isinstance(row, csv.Error):
                 self._damage.add(self._source.file, line, "the CSV row is damaged or too long")
-            else:
-                if line > 1:
-                    fields = dict(zip(self._columns, row, strict=False))
-                    yield from _nested_records(fields, _Record(line, ""))
-            line = first_line + rows.line_num
+            elif line > 1:
+                fields = dict(zip(self._columns, row, strict=False))
+                yield from _nested_records(fields, _Record(line, ""))
 
 
 def is_wrapped(text: str) -> bool:

@@ -12,6 +12,7 @@ from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, message_meaning
 from clwl_spark.mq.evidence.log_entries import FIRST_DATED, Content, Log, LogSplitter
 from clwl_spark.mq.evidence.passages import Damage, Evidence, Passage, Source
 from clwl_spark.mq.text import limits
+from clwl_spark.rows import without_empty, without_keys
 
 Order = tuple[str, int]
 """When an entry was written: its time or '', then its position among all entries."""
@@ -65,7 +66,7 @@ class LogEvent:
     @property
     def evidence(self) -> Evidence:
         """A citation of a repeated error log entry: its last file and line, summary and count."""
-        fields = ", ".join(f"{name} {value}" for name, value in self.values.items() if value)
+        fields = ", ".join(f"{name} {value}" for name, value in without_empty(self.values).items())
         notes = [f"{self.count:,} times" if self.count > 1 else "", format_log_time(self.order[0])]
         note = ", last at ".join(filter(None, notes))
         text = " ".join(filter(None, (self.message_id, self.message or fields)))
@@ -199,7 +200,7 @@ class ErrorLogs:
             log, content.message_id, values, (time, position), file, line, content.message
         )
         new.count, new.previous = len(sightings), earlier[0][:2] if earlier else new.previous
-        subject = {x: y for x, y in values.items() if x not in _VARYING}
+        subject = without_keys(values, _VARYING)
         key = (log, content.message_id, frozenset(subject.items()))
         if key not in self.events and len(self.events) >= limits.EVIDENCE_GROUPS // 2:
             # Thousands of client addresses must not crowd out a failing channel.

@@ -14,6 +14,7 @@ from clwl_spark.mq.evidence.catalog import client_cause_in, reason_by_name
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
+from clwl_spark.rows import without_empty
 
 _SIGNS: Final = (
     "MQCC_FAILED", "MQJE001", "CC=2;", "2, Reason", "ended with reason code", "MQException",
@@ -293,7 +294,7 @@ def _parse_call(trace: _Trace) -> Call:
     """Extract the verb, destination and connection of a failed MQ call from its stack trace."""
     text = trace.text
     values = {name: found[1] for name, x in _LABELLED.items() if (found := x.search(text))}
-    values |= {name: x for name, x in trace.settings.items() if x}
+    values |= without_empty(trace.settings)
     verb, is_topic = _VERBS[found[1]] if (found := _VERB.search(text)) else "", False
     if wrapper := next((x for x in _WRAPPER.finditer(text) if _VERBS.get(x[1])), None):
         verb = _VERBS[wrapper[1]]

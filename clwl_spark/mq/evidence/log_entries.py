@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from functools import lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from clwl_spark.mq.evidence.catalog import (
     COMMAND_REPLIES,
@@ -22,7 +22,9 @@ from clwl_spark.mq.evidence.catalog import (
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.parsers import DECODER
+from clwl_spark.rows import without_empty
 
 _INSERT: Final = re.compile(
     r"Insert([1-3])\((.{0,500}?)\)(?=[\s,>]*+(?:[A-Z][A-Za-z]+\d?\(|\]|$))", re.DOTALL
@@ -89,16 +91,10 @@ def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) ->
     _fill_missing(values, meaning.inserts, [comment.get(x, "") for x in "123"])
     if meaning.numbers:
         arith = dict(_INSERT.findall(numbers))
-        _fill_missing(
-            values,
-            meaning.numbers,
-            [
-                x if _NUMBER.fullmatch(x) else ""
-                for x in (arith.get(n, "").removesuffix(".0") for n in "12")
-            ],
-        )
+        written = (arith.get(n, "").removesuffix(".0") for n in "12")
+        _fill_missing(values, meaning.numbers, [x if _NUMBER.fullmatch(x) else "" for x in written])
     if not (comment and meaning.inserts):
-        others = [x for x in comment.values() if x != qmgr]
+        others = other_than(comment.values(), qmgr)
         _fill_from_text(values, meaning, text, others, is_zos=message_id.startswith("CSQ"))
     if meaning.role == "authority":
         text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
@@ -128,19 +124,15 @@ def _denied_access(
             "topic": requested & {"pub", "sub", "resume"},
             "queue": requested & {"put", "get", "browse"},
         }
-        kind = next((x for x, applies in kinds.items() if applies), "")
-    values = {
-        "queue": name if _IS_NAME.fullmatch(name) else "",
-        "type": kind,
-        "permissions": permissions,
-    }
-    return {key: value for key, value in values.items() if value}
+        kind = next(iter(without_empty(kinds)), "")
+    queue = name if _IS_NAME.fullmatch(name) else ""
+    return without_empty({"queue": queue, "type": kind, "permissions": permissions})
 
 
 def _fill_from_text(
     values: dict[str, str], meaning: Meaning, text: str, inserts: list[str], *, is_zos: bool
 ) -> None:
-    """Fill gaps in `values` from the quoted names, numbers and labels in an error log message."""
+    """Complete `values` from the quoted names, numbers and labels in an error log message."""
     text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
     if not is_zos:
         _fill_missing(
@@ -337,11 +329,9 @@ class LogSplitter:
             self._container_qmgr = names.pop()
         if f"\n{_JSON_LINE}" in sample:
             return self._parse_json_lines(text)
-        return (
-            self._parse_container_lines(text)
-            if _CONTAINER_LINE.search(sample)
-            else self._parse_mixed(text)
-        )
+        if _CONTAINER_LINE.search(sample):
+            return self._parse_container_lines(text)
+        return self._parse_mixed(text)
 
     # The next two methods only save time: they parse a line once, and then recognize its repeats.
 
@@ -394,7 +384,6 @@ class LogSplitter:
         yield from self._parse_line_range(lines, start, len(lines))
 
     def _parse_line_range(self, lines: list[str], start: int, stop: int) -> Iterator[Entry]:
-        """Yield the MQ error log entries in `lines[start:stop]`."""
         self._index = start
         return self._parse_mixed("\n".join(lines[start:stop]))
 
@@ -432,7 +421,6 @@ class LogSplitter:
         yield from self._parse_text_entries(text[done:])
 
     def _parse_json_entry(self, message_id: str, fields: Mapping[str, Any]) -> Entry:
-        """Build an error log entry from the fields of one record of MQ's JSON log."""
         get = fields.get
         inserts = [
             f"{name}({x})" for name, new, old in _JSON_INSERTS if (x := get(new) or get(old))
@@ -494,9 +482,9 @@ class LogSplitter:
         text = text[: limits.LOG_ENTRY_BYTES]
         if message_id.startswith("CSQ"):
             text = _OTHER_ZOS_MESSAGE.split(text, 1)[0]
-            text = _CONTINUATION.sub(
-                "\n", text.rpartition("\n")[0] if text.endswith("+") and "\n" in text else text
-            )
+            if text.endswith("+") and "\n" in text:
+                text = text.rpartition("\n")[0]
+            text = _CONTINUATION.sub("\n", text)
             found = _ZOS_PREFIX.match(text)
             qmgr, start = (found[1].upper(), found.end()) if found else ("", 0)
             return self._build_entry(message_id, text[start:].rstrip("+"), time=time, qmgr=qmgr)
@@ -585,8 +573,8 @@ def _text_written_by_mq(text: str) -> str:
     text = text[: limits.LOG_ENTRY_BYTES]
     if not (message := _MESSAGE.match(text)):
         return text.partition("\n")[0]
-    explanation = _EXPLANATION.match(text, message.end())
-    return text[: explanation.end() if explanation else message.end()]
+    explanation = cast("re.Match[str]", _EXPLANATION.match(text, message.end()))  # It can be empty.
+    return text[: explanation.end()]
 
 
 def _is_complete(text: str) -> bool:

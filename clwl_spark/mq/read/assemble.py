@@ -4,9 +4,7 @@ An object that several files describe is one object, in one set of clusters. Tha
 before there are rows, because rows are merged by keys that include the cluster. `states` are always
 those of one queue manager, in file order. Line 0 marks an object of the base snapshot.
 
-The base snapshot is the stored snapshot that the files update. A definition is `shown` if it comes
-from DISPLAY output. `is_change` marks a script's ALTER QMGR, which states only the attributes that
-it changes. A state's `views` are its displayed cluster objects and status.
+The base snapshot is the stored snapshot that the files update.
 
 Source: CONTRACT, 6, 8 and 11.
 """
@@ -31,6 +29,9 @@ from clwl_spark.mq.read.records import (
     ScriptCommand,
     SourcedRow,
     StatementError,
+    all_definitions,
+    definitions_of,
+    with_subtype,
 )
 from clwl_spark.mq.read.rows import (
     EVERYONE,
@@ -45,6 +46,7 @@ from clwl_spark.mq.read.security import authority_rows, rule_rows
 from clwl_spark.mq.read.state import action_name, apply_deferred_commands, statement_reject
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.syntax import unquote_list, unquote_value
+from clwl_spark.rows import only_keys, without_empty, without_keys
 
 Namelists = Mapping[str, list[str]]
 
@@ -87,8 +89,8 @@ def complete_clusters(states: Sequence[FileState]) -> None:
             if not displayed.shown or not _may_lack_clusters(displayed):
                 continue
             for other in states:
-                missing = _omitted_clusters(displayed, other.objects.get(key))
-                if missing:
+                stated = only_keys(other.objects.get(key, displayed).attributes, _CLUSTERS)
+                if missing := without_empty(without_keys(stated, displayed.attributes)):
                     completed = displayed.attributes | missing
                     state.objects[key] = replace(displayed, attributes=completed)
 
@@ -100,13 +102,6 @@ def _may_lack_clusters(displayed: Definition) -> bool:
     # A queue with neither CLUSTER nor CLUSNL in its output needs no completing here, because
     # `merge_rows_by_key` later applies its row to each cluster that the queue is in.
     return displayed.kind == "channel" or not displayed.attributes.keys().isdisjoint(_CLUSTERS)
-
-
-def _omitted_clusters(displayed: Definition, other: Definition | None) -> Attributes:
-    """Return another file's CLUSTER or CLUSNL, if the displayed object omits that attribute."""
-    omitted = [keyword for keyword in _CLUSTERS if keyword not in displayed.attributes]
-    stated = other.attributes if other else {}
-    return {keyword: stated[keyword] for keyword in omitted if stated.get(keyword)}
 
 
 def override_base_repositories(states: Sequence[FileState], namelists: Namelists) -> None:
@@ -139,11 +134,9 @@ def _reject_unknown_reposnl(state: FileState, definition: Definition, namelist: 
     reason = str(missing_namelist_error(namelist, "REPOSNL", state.qmgr))
     state.rejects.append(Reject(state.source, definition.line, f"REPOSNL({namelist})", reason))
     # An attribute can also be present as a copy for storage, whose keyword starts with `PREFIX`.
-    remaining = {
-        keyword: value
-        for keyword, value in definition.attributes.items()
-        if keyword.lstrip(PREFIX) not in _CLUSTER_KEYWORDS["qmgr"]
-    }
+    remaining = without_keys(
+        definition.attributes, ("REPOS", "REPOSNL", f"{PREFIX}REPOS", f"{PREFIX}REPOSNL")
+    )
     state.objects[definition.kind, definition.name] = replace(definition, attributes=remaining)
 
 
@@ -159,7 +152,9 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
         for state in files:
             new = state.objects[key]
             if earlier_files and new.is_change:
-                _alter_in_files(earlier_files, key, new.attributes)
+                for earlier in earlier_files:
+                    old = earlier.objects[key]
+                    earlier.objects[key] = replace(old, attributes=old.attributes | new.attributes)
                 del state.objects[key]
                 continue
             if new.replaces and not _altered_at(new):
@@ -167,13 +162,6 @@ def apply_to_earlier_files(states: Sequence[FileState]) -> None:
                     earlier for earlier in earlier_files if not _remove_if_replaced(earlier, new)
                 ]
             earlier_files.append(state)
-
-
-def _alter_in_files(files: Sequence[FileState], key: Key, attributes: Attributes) -> None:
-    """Apply an ALTER's attributes to each of these files' definitions of an object, in place."""
-    for state in files:
-        old = state.objects[key]
-        state.objects[key] = replace(old, attributes=old.attributes | attributes)
 
 
 def _remove_if_replaced(state: FileState, new: Definition) -> bool:
@@ -242,11 +230,7 @@ def _cluster_attributes(definition: Definition) -> Attributes:
     unknown, and is left out of the result.
     """
     keywords = _CLUSTER_KEYWORDS.get(definition.kind, ())
-    stated = {
-        keyword: definition.attributes[keyword]
-        for keyword in keywords
-        if keyword in definition.attributes
-    }
+    stated = only_keys(definition.attributes, keywords)
     is_inconclusive = (definition.shown or definition.is_change) and not any(stated.values())
     return stated if is_inconclusive else dict.fromkeys(keywords, "") | stated
 
@@ -301,8 +285,7 @@ def _keep_triggered_channels(states: Sequence[FileState]) -> None:
     # PROCESS has no column, so it is kept under a keyword with `PREFIX`, and still has its quotes.
     process_keys = {
         ("process", unquote_value(definition.attributes.get(f"{PREFIX}PROCESS", "")))
-        for state in states
-        for definition in state.objects.values()
+        for definition in all_definitions(states)
         if definition.attributes.get("USAGE") == "XMITQ"
     }
     for state in states:
@@ -337,7 +320,11 @@ def build_context(states: Sequence[FileState]) -> tuple[QmgrContext, list[Reject
     """
     namelists = _collect_namelists(states)
     # The queue manager's own topics take precedence over cluster topics.
-    topics = _visible_topics(states, namelists) | _own_topics(states)
+    topics = _visible_topics(states, namelists) | {
+        topic.name: topic.attributes["TOPICSTR"]
+        for topic in definitions_of(states, "topic")
+        if "TOPICSTR" in topic.attributes
+    }
     # Resolving clusters needs a context, so start with one without repositories and suspensions.
     context = QmgrContext(states[0].qmgr, namelists, None, {}, topics)
     rejects: list[Reject] = []
@@ -350,16 +337,6 @@ def build_context(states: Sequence[FileState]) -> tuple[QmgrContext, list[Reject
     return replace(context, repositories=repositories, suspended=suspended), rejects
 
 
-def _own_topics(states: Sequence[FileState]) -> dict[str, str]:
-    """Return the topic strings of the topic objects that a queue manager defines, by name."""
-    return {
-        definition.name: definition.attributes["TOPICSTR"]
-        for state in states
-        for definition in state.objects.values()
-        if definition.kind == "topic" and "TOPICSTR" in definition.attributes
-    }
-
-
 def cluster_topics(state: FileState) -> dict[tuple[str, str], str]:
     """Return (cluster, name) -> topic string of the cluster topics that a file defines or shows."""
     topics = [
@@ -367,11 +344,7 @@ def cluster_topics(state: FileState) -> dict[tuple[str, str], str]:
         for view in state.views
         if view.kind == "topic"
     ]
-    topics += [
-        (definition.name, definition.attributes)
-        for definition in state.objects.values()
-        if definition.kind == "topic"
-    ]
+    topics += [(topic.name, topic.attributes) for topic in definitions_of([state], "topic")]
     return {
         (attributes["CLUSTER"], name): attributes["TOPICSTR"]
         for name, attributes in topics
@@ -390,32 +363,20 @@ def _visible_topics(states: Sequence[FileState], namelists: dict[str, list[str]]
     if not topics:
         return {}
     clusters = {view.attributes.get("CLUSTER") for state in states for view in state.views}
-    receivers = (
-        definition.attributes
-        for state in states
-        for definition in state.objects.values()
-        if definition.subtype == "CLUSRCVR"
-    )
-    for receiver in receivers:
-        clusters |= {receiver.get("CLUSTER"), *namelists.get(receiver.get("CLUSNL", ""), ())}
+    for receiver in with_subtype(all_definitions(states), "CLUSRCVR"):
+        clusters.add(receiver.attributes.get("CLUSTER"))
+        clusters.update(namelists.get(receiver.attributes.get("CLUSNL", ""), ()))
     return {name: string for (cluster, name), string in topics.items() if cluster in clusters}
 
 
 def _collect_namelists(states: Sequence[FileState]) -> dict[str, list[str]]:
     """Return the names in each namelist of a queue manager's files, from its newest definition."""
-    # DISPLAY output without NAMES does not show the contents, whereas a DEFINE without NAMES
-    # creates an empty namelist.
-    namelists = [
-        definition
-        for state in states
-        for definition in state.objects.values()
-        if definition.kind == "namelist"
-        and ("NAMES" in definition.attributes or not definition.shown)
-    ]
-    # The newest definition comes last, so it overwrites the others.
+    # The newest definition comes last, so it overwrites the others. DISPLAY output without NAMES
+    # does not show the contents, whereas a DEFINE without NAMES creates an empty namelist.
     return {
         namelist.name: unquote_list(namelist.attributes.get("NAMES", ""))
-        for namelist in sorted(namelists, key=_alteration_order)
+        for namelist in sorted(definitions_of(states, "namelist"), key=_alteration_order)
+        if "NAMES" in namelist.attributes or not namelist.shown
     }
 
 
@@ -426,27 +387,17 @@ def _repository_clusters(
     clusters: set[str] = set()
     is_stated = False
     for state in states:
-        qmgr = state.objects.get(("qmgr", state.qmgr))
-        if qmgr is None:
-            continue
-        # In a script or dump, an absent REPOS means blank. In DISPLAY output it means unknown.
-        is_stated = (
-            is_stated
-            or not qmgr.shown
-            or not qmgr.attributes.keys().isdisjoint(_CLUSTER_KEYWORDS["qmgr"])
-        )
-        clusters.add(qmgr.attributes.get("REPOS", ""))
-        location = (state.source, qmgr.line)
-        clusters.update(
-            _resolve_clusters(
-                qmgr.attributes.get("REPOSNL", ""), "REPOSNL", context, location, rejects
-            )
-        )
+        if qmgr := state.objects.get(("qmgr", state.qmgr)):
+            # In a script or dump, an absent REPOS means blank. In DISPLAY output it means unknown.
+            is_stated |= not qmgr.shown or bool(_cluster_attributes(qmgr))
+            clusters.add(qmgr.attributes.get("REPOS", ""))
+            namelist = qmgr.attributes.get("REPOSNL", "")
+            location = (state.source, qmgr.line)
+            clusters.update(_resolve_clusters(namelist, "REPOSNL", context, location, rejects))
     return frozenset(clusters - {""}) if is_stated else None
 
 
 def _alteration_order(definition: Definition) -> str:
-    """Return a sort key that puts the most recently altered definition last."""
     attributes = definition.attributes
     return f"{attributes.get('ALTDATE', '')} {attributes.get('ALTTIME', '')}"
 
@@ -490,8 +441,6 @@ def _file_rows(
             location = (state.source, definition.line)
             rejects.append(Reject(*location, text[:MAX_REJECT_TEXT], str(error)))
             failed_kinds.add(definition.kind)
-    # Rejects from parsing the file stop a dump from counting as complete.
-    has_rejects = bool(state.rejects)
     # Records of a queue manager that was recreated are dropped, or given its current QMID.
     for displayed in with_current_qmids(state.views):
         try:
@@ -499,7 +448,7 @@ def _file_rows(
         except StatementError as error:
             rejects.append(statement_reject(state.source, displayed, str(error)))
             unread_kinds.add(displayed.kind)
-    yield from capture_rows(state, unread_kinds | failed_kinds, has_rejects=has_rejects)
+    yield from capture_rows(state, unread_kinds | failed_kinds)
     yield from _complete_view_rows(state, unread_kinds)
     yield from map(partial(_action_row, state), state.actions)
 

@@ -6,6 +6,7 @@ them under keywords that start with `values.PREFIX`.
 """
 
 from collections.abc import Iterable, Mapping
+from operator import itemgetter
 from typing import Final
 
 from clwl_spark.mq.attributes import KEYWORDS, OBJECT_TABLES, TABLE_OF
@@ -15,6 +16,7 @@ from clwl_spark.mq.read.records import Attributes, Definition, FileState
 from clwl_spark.mq.read.rows import EVERYONE
 from clwl_spark.mq.read.security import AUTHORITIES_TABLE, earlier_authorities, earlier_rules
 from clwl_spark.mq.syntax import unquote_list, unquote_value
+from clwl_spark.rows import group_by
 
 _INITIAL_MQSC: Final = {
     "queue": """ACCTQ(QMGR) BOTHRESH(0) CAPEXPRY(NOLIMIT) DEFPRESP(SYNC) DEFPRTY(0) DEFPSIST(NO)
@@ -72,24 +74,6 @@ _DERIVED: Final = frozenset({"suspended", "qmtype", "status"})
 """Columns that an object's definition does not set."""
 
 
-def _definition_rows_of_qmgr(
-    base: Mapping[str, Iterable[Values]], qmgr: str
-) -> dict[str, list[Values]]:
-    """Select one queue manager's definitions from a snapshot's rows, by table.
-
-    Rows with an observer other than `EVERYONE` come from DISPLAY output of cluster objects, and are
-    left out.
-    """
-    return {
-        table: [
-            row
-            for row in base.get(table, ())
-            if row["qmgr"] == qmgr and row.get("observer", EVERYONE) == EVERYONE
-        ]
-        for table in (*OBJECT_TABLES, values.DEFINITIONS_TABLE)
-    }
-
-
 def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source: str) -> FileState:
     """Rebuild a queue manager's MQSC object definitions from the rows of a stored snapshot.
 
@@ -98,7 +82,14 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
 
     Source: CONTRACT, 9.
     """
-    rows = _definition_rows_of_qmgr(base, qmgr)
+    rows = {
+        table: [
+            row
+            for row in base.get(table, ())
+            if row["qmgr"] == qmgr and row.get("observer", EVERYONE) == EVERYONE
+        ]
+        for table in (*OBJECT_TABLES, values.DEFINITIONS_TABLE)
+    }
     state = FileState(qmgr, source)
     definition_rows = {
         (str(row["kind"]), str(row["object"])): row for row in rows.pop(values.DEFINITIONS_TABLE)
@@ -109,19 +100,12 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
     for table, table_rows in rows.items():
         declared = OBJECT_TABLES[table]
         # An object has one row for each of its clusters.
-        for name, object_rows in _group_rows(table_rows, declared.name).items():
+        for name, object_rows in group_by(table_rows, itemgetter(declared.name)).items():
             kept = values.restore_uninterpreted(definition_rows.get((declared.kind, name)))
             _restore_object(state, table, name, object_rows, kept)
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(AUTHORITIES_TABLE, ()), qmgr))
     return state
-
-
-def _group_rows(rows: Iterable[Values], column: str) -> dict[str, list[Values]]:
-    groups: dict[str, list[Values]] = {}
-    for row in rows:
-        groups.setdefault(str(row[column]), []).append(row)
-    return groups
 
 
 def _restore_if_only_definition(state: FileState, row: Values) -> None:
@@ -197,11 +181,12 @@ def _restore_memberships(state: FileState, channels: list[Values]) -> None:
     )
     key = ("qmgr", state.qmgr)
     old = state.objects.get(key)
+    kept = old.attributes if old else {}
     repositories = _restore_clusters(
-        state, "REPOS", repository_clusters, ("REPOS", "REPOSNL"), old.attributes if old else {}
+        state, "REPOS", repository_clusters, ("REPOS", "REPOSNL"), kept
     )
     if old or repositories:
-        attributes = {**(old.attributes if old else {}), **repositories}
+        attributes = kept | repositories
         # If the snapshot has no row for the queue manager, this definition must not create one.
         implied = old is None
         state.objects[key] = Definition("qmgr", "", state.qmgr, attributes, 0, implied=implied)

@@ -4,9 +4,7 @@ A DISPLAY that MQ refused leaves a view unknown, unlike one that found nothing. 
 knows every cluster object, so a name that it does not show does not exist. That holds only if the
 file includes the DISPLAY command, and the command has no filter.
 
-Events are the commands, displayed objects and markers that `scan` finds in a file. A view is the
-set of cluster objects that one queue manager sees. A subject is a type of object or status that a
-DISPLAY can list, such as QUEUE or CHSTATUS.
+A subject is a type of object or status that a DISPLAY can list, such as QUEUE or CHSTATUS.
 
 Source: CONTRACT, 11; MQSC reference, DISPLAY CLUSQMGR and QUEUE.
 """
@@ -18,7 +16,6 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.read.dumps import has_filter
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD, OBJECTS
 from clwl_spark.mq.read.records import (
     BY_NAME,
@@ -273,8 +270,8 @@ def listed_queue_types(command: str) -> frozenset[str]:
     if match is None:
         return frozenset()
     object_type, name, parameters = match.groups()
-    filters = _parse_filters(parameters) if name.strip("' ") == "*" else None
-    if filters is None:
+    filters = _parse_filters(parameters)
+    if name.strip("' ") != "*" or filters is None:
         return frozenset()
 
     listed_type = object_type.upper()
@@ -288,14 +285,6 @@ def listed_queue_types(command: str) -> frozenset[str]:
     return QUEUE_TYPES if listed_type == "ALL" else QUEUE_TYPES & {queue_type}
 
 
-def _leading_parameters(text: str) -> Iterator[re.Match[str]]:
-    """Yield a match for each DISPLAY parameter, up to the first text that is not one."""
-    at = 0
-    while (word := _WORDS.match(text, at)) and word[1].upper() in _DISPLAY_KEYWORDS:
-        yield word
-        at = word.end()
-
-
 def _complete_view_kind(command: re.Match[str]) -> str:
     """Return "clusqmgr" or "queue" for an unfiltered DISPLAY CLUSQMGR or QCLUSTER, else ''.
 
@@ -304,10 +293,8 @@ def _complete_view_kind(command: re.Match[str]) -> str:
     object_type, written_name, parameters = command.groups()
     word = object_type.upper()
     name = written_name.strip().strip("'").strip()
-    if name != "*" or (word not in _OBJECTS and word not in _ANY_QUEUES):
-        return PARTIAL_VIEW
     filters = _parse_filters(parameters)
-    if filters is None:
+    if name != "*" or word not in (*_OBJECTS, *_ANY_QUEUES) or filters is None:
         return PARTIAL_VIEW
     # TYPE(QCLUSTER) is not a filter: it turns DISPLAY QUEUE(*) into DISPLAY QCLUSTER(*). Any other
     # filter or type makes the view partial, and so does DISPLAY QUEUE(*) without a type.
@@ -323,14 +310,15 @@ def _parse_filters(text: str) -> dict[str, str] | None:
     For example, `TYPE(QLOCAL) DESCR` gives {"TYPE": "QLOCAL"}. A keyword without a value only
     selects an attribute to show, so it is not a filter. WHERE always counts as one.
     """
-    parameters = list(_leading_parameters(text))
-    # Only closing punctuation, a pipe, a redirection or a comment may follow the parameters.
-    if not _TRAILING_TEXT.match(text, parameters[-1].end() if parameters else 0):
-        return None
     attributes = {}
-    for parameter in parameters:
+    at = 0
+    while (parameter := _WORDS.match(text, at)) and parameter[1].upper() in _DISPLAY_KEYWORDS:
         keyword, written = parameter.groups(default="")
         attributes[keyword.upper()] = written.strip().strip("'").strip().upper()
+        at = parameter.end()
+    # Only closing punctuation, a pipe, a redirection or a comment may follow the parameters.
+    if not _TRAILING_TEXT.match(text, at):
+        return None
     return {key: value for key, value in attributes.items() if value or key == "WHERE"}
 
 
@@ -348,11 +336,9 @@ def rest_request_as_mqsc(item: Mapping[str, object]) -> str:
         return str(parameters.get("command", ""))
     filters = [f"{str(key).upper()}({value})" for key, value in parameters.items()]
     requested = item.get("responseParameters", [])
-    keywords = (
-        [str(keyword).upper() for keyword in requested] if isinstance(requested, list) else []
-    )
+    keywords = map(str, requested) if isinstance(requested, list) else ()
     head = f"{item.get('command')} {item.get('qualifier')}".upper()
-    return " ".join([f"{head}({item.get('name', '')})", *filters, *keywords])
+    return " ".join([f"{head}({item.get('name', '')})", *filters, *map(str.upper, keywords)])
 
 
 def _find_rest_command(line: str) -> str:
@@ -361,7 +347,7 @@ def _find_rest_command(line: str) -> str:
         item, _ = DECODER.raw_decode(line, line.index("{"))
     except json.JSONDecodeError:
         return ""
-    return rest_request_as_mqsc(item) if isinstance(item, dict) else ""
+    return rest_request_as_mqsc(item)
 
 
 DUMP: Final = "DUMP"
@@ -402,11 +388,6 @@ def copy_subject(kind: str, name: str) -> str:
     row with this subject records that one member does not.
     """
     return f"{DELETED_COPY}{kind}:{name}"
-
-
-def dump_capture(line: int, command: str) -> Captured:
-    """Return the event which records whether a dump is complete, given its dmpmqcfg command."""
-    return Captured(line, DUMP, whole=not has_filter(command))
 
 
 class _Request(NamedTuple):
@@ -470,11 +451,9 @@ def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObj
     # A name selects all instances of a queue or a queue manager, but only part of the topic tree.
     if request.by_filter or (request.by_name and displayed.kind == "topic"):
         return replace(displayed, filtered=FILTERED)
-    return (
-        replace(displayed, filtered=BY_NAME)
-        if request.by_name and displayed.kind == "clusqmgr"
-        else displayed
-    )
+    if request.by_name and displayed.kind == "clusqmgr":
+        return replace(displayed, filtered=BY_NAME)
+    return displayed
 
 
 def _parse_request(event: ScriptCommand | QmgrHint | OtherLine) -> _Request | None:
@@ -533,18 +512,15 @@ def _subjects_of_dump(state: FileState) -> list[str]:
     return [*subjects, "LISTENER"] if "listener" in kinds else subjects
 
 
-def capture_rows(
-    state: FileState, unread: AbstractSet[str], *, has_rejects: bool
-) -> Iterator[SourcedRow]:
+def capture_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
     """Yield a file's `captures` rows: the object types that it lists in full, or that MQ refused.
 
     A list with a rejected entry is not complete, and gives no row. `unread` has the kinds of object
-    with such an entry. `has_rejects` means that a command was rejected, which has the same effect
-    on a whole dump.
+    with such an entry. A rejected command has the same effect on a whole dump.
     """
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)
-    if dump and dump.whole and not has_rejects:
+    if dump and dump.whole and not state.rejects:
         captured |= dict.fromkeys(_subjects_of_dump(state), dump)
     # Do not claim that a list is whole if one of its objects was rejected.
     for subject, event in captured.items():

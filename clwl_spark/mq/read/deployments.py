@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 
@@ -26,6 +27,7 @@ from clwl_spark.mq.read.records import (
     Reject,
     ScriptCommand,
     StatementError,
+    with_subtype,
 )
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.text.cleaning import clean
@@ -79,9 +81,12 @@ class Deployment:
     mounts: list[Mount] = field(default_factory=list)
     items: list[Item] = field(default_factory=list)
 
+    @property
+    def qmgrs(self) -> set[str]:
+        return {*self.resources, *self.names} - {""}
+
 
 def is_qmgr_name(name: str) -> bool:
-    """Return whether MQ accepts a name for a queue manager."""
     # MQ allows a slash, but the pattern does not, so check it as if it were a dot.
     return QMGR_NAME.fullmatch(name.replace("/", ".")) is not None
 
@@ -95,7 +100,7 @@ def is_documentation(name: str) -> bool:
 def read_deployment(text: str, source: str) -> Deployment | None:
     """Return the queue managers and MQSC mounts in a Kubernetes, Compose or shell file, or None."""
     # Most files mention none of the words of a deployment, and are not parsed further.
-    if is_documentation(source) or not any(sign in text for sign in (*_SIGNS, *_COMMANDS)):
+    if is_documentation(source) or not any(word in text for word in (*_SIGNS, *_COMMANDS)):
         return None
     text = text.replace("\r", "")
     # Names come from text such as `crtmqm QM1` or `MQ_QMGR_NAME=QM1`.
@@ -138,14 +143,17 @@ def _add_document(deployment: Deployment, node: Any, data: Any, source: str, lin
         for key, lines in _config_map_lines(node, line):
             deployment.items.append(Item(name, key, source, lines))
     for generator in data.get("configMapGenerator") or ():
-        deployment.items += _generated_items(generator, source)
+        # An entry is either "path/queues.mqsc" or "key.mqsc=path/queues.mqsc".
+        for key_and_file in generator.get("files") or ():
+            key, _, file = key_and_file.rpartition("=")
+            path = _resolved_path(file, source)
+            deployment.items.append(Item(generator["name"], key or PurePath(file).name, path))
     for service in (data.get("services") or {}).values():
         for qmgr, host_path in _mqsc_volumes(service):
             deployment.mounts.append(Mount(qmgr, "", _resolved_path(host_path, source)))
 
 
 def _resolved_path(relative: str, source: str) -> str:
-    """Resolve a path in the deployment file `source`, which is relative to that file's folder."""
     return os.path.normpath(PurePath(source).parent / relative)
 
 
@@ -166,14 +174,6 @@ def _add_resource(deployment: Deployment, resource: Mapping[str, Any]) -> None:
             config_map = mqsc_source["configMap"]
             for key in config_map["items"]:
                 deployment.mounts.append(Mount(name, config_map["name"], str(key)))
-
-
-def _generated_items(generator: Mapping[str, Any], source: str) -> Iterator[Item]:
-    """Yield the items of a ConfigMap that Kustomize generates from files."""
-    # An entry is either "path/queues.mqsc" or "key.mqsc=path/queues.mqsc".
-    for key_and_file in generator.get("files") or ():
-        key, _, file = key_and_file.rpartition("=")
-        yield Item(generator["name"], key or PurePath(file).name, _resolved_path(file, source))
 
 
 def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
@@ -254,7 +254,7 @@ def split_ini(text: str, source: str) -> tuple[Ini | None, list[Reject], str | N
     """
     # Most files have no ini content, so check that cheaply before reading every line.
     head = text[:_HEAD].rpartition("\n")[0] if len(text) > _HEAD else text
-    if not (_is_ini(head.splitlines()) or _has_used_stanza(text)):
+    if not (_is_ini(head.splitlines()) or ("=" in text and _USED_STANZA.search(text) is not None)):
         return None, [], text
     lines = clean(text.lstrip("\ufeff").replace("\r", ""), MQ_SYNTAX).split("\n")
     is_plain_ini = _is_ini(lines)
@@ -305,11 +305,6 @@ def _build_ini(
     return (ini if ini.cluster or ini.variables else None), rejects
 
 
-def _has_used_stanza(text: str) -> bool:
-    """Return whether a text has qm.ini's AutoCluster or Variables stanza."""
-    return "=" in text and _USED_STANZA.search(text) is not None
-
-
 def _is_ini(lines: list[str]) -> bool:
     """Return whether lines are in ini format: only stanzas, key=value lines and comments."""
     stripped = (line.strip("\ufeff").strip() for line in lines)
@@ -323,14 +318,12 @@ def _is_ini(lines: list[str]) -> bool:
 
 def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
     """Return the cluster and full repositories in qm.ini's AutoCluster stanza; raise if invalid."""
-    keys = [*_KEYS, *(key for pair in _PAIRS for key in pair)]
+    keys = [*_KEYS, *chain(*_PAIRS)]
     unknown = sorted(entries.keys() - {key.upper() for key in keys})
     if unknown:
-        reason = f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}"
-        raise StatementError(reason)
+        raise StatementError(f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}")
     if entries.get("TYPE", "").upper() != "UNIFORM" or not entries.get("CLUSTERNAME"):
-        reason = "AutoCluster needs Type=Uniform and a ClusterName"
-        raise StatementError(reason)
+        raise StatementError("AutoCluster needs Type=Uniform and a ClusterName")
     repositories = _parse_repositories(entries)
     return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
 
@@ -342,11 +335,10 @@ def _parse_repositories(entries: Mapping[str, str]) -> dict[str, str]:
         name = entries.get(name_key.upper(), "")
         conname = entries.get(conname_key.upper(), "")
         if bool(name) != bool(conname):
-            reason = (
+            raise StatementError(
                 f"the AutoCluster stanza has only one of {name_key} and {conname_key}. It needs "
                 "both or neither"
             )
-            raise StatementError(reason)
         if name:
             repositories[values.check_name("AutoCluster", name_key, name)] = conname
     return repositories
@@ -380,12 +372,12 @@ class UniformMember:
 def parse_channel_command(script: ScriptCommand) -> Command | None:
     """Parse an MQSC command that defines, alters or deletes a channel; None for any other."""
     try:
-        command = (
-            parse_command(script.text, lenient=True) if changes_definitions(script.text) else None
-        )
+        if not changes_definitions(script.text):
+            return None
+        command = parse_command(script.text, lenient=True)
     except StatementError:
         return None  # It is rejected when it is applied.
-    return command if command and command.kind == "channel" else None
+    return command if command.kind == "channel" else None
 
 
 def channel_type(command: Command | None) -> str:
@@ -423,9 +415,11 @@ def _expand_command(script: ScriptCommand, member: UniformMember) -> Iterator[Sc
 
 def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
     """Return whether a command defines the member's CLUSRCVR in the uniform cluster."""
-    if command is None or (command.verb, channel_type(command)) != ("DEFINE", "CLUSRCVR"):
-        return False
-    return command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
+    return (
+        command is not None
+        and (command.verb, channel_type(command)) == ("DEFINE", "CLUSRCVR")
+        and command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
+    )
 
 
 def _repository_inserts(member: UniformMember) -> Iterator[dict[str, str]]:
@@ -487,15 +481,9 @@ def with_repository_names(
     `receivers` maps the name of a CLUSRCVR to the CONNAME on each queue manager that has one. A
     name stays as it is if the files do not show which queue manager is at the sender's CONNAME.
     """
-    templates = [
-        definition
-        for definition in state.objects.values()
-        if definition.subtype == "CLUSSDR" and "+" in definition.name
-    ]
-    # The objects are copied only if one may be renamed, so that `state` stays unchanged.
-    objects = dict(state.objects) if templates else state.objects
-    for sender in templates:
-        names = _matching_receivers(sender, state.qmgr, receivers)
+    objects = dict(state.objects)
+    for sender in with_subtype(state.objects.values(), "CLUSSDR"):
+        names = _matching_receivers(sender, state.qmgr, receivers) if "+" in sender.name else []
         if len(names) == 1:
             del objects["channel", sender.name]
             objects.setdefault(("channel", names[0]), replace(sender, name=names[0]))

@@ -18,7 +18,7 @@ from clwl_spark.mq.read.keywords import DISPLAYED_KEYWORDS, ENDS, EVERY_KEYWORD,
 from clwl_spark.mq.read.records import GROUP_MEMBER, Attributes, DisplayObject
 
 KEY: Final = re.compile(r"[A-Z][A-Z0-9]*(?=\s*\()")
-_WORD: Final = re.compile(r"[A-Z][A-Z0-9]*")
+_WORD: Final = re.compile(r"(?P<keyword>[A-Z][A-Z0-9]*)(?P<opens>[ \t]*\()?")
 _SINGLE: Final = re.compile(r"\s*([A-Z][A-Z0-9]*)\s*\(([^()]*)\)\s*")
 _PARENTHESIS: Final = re.compile(r"[()]")
 _LAST: Final = re.compile(r"\)(?=\s*$|\s+[A-Z][A-Z0-9]{2,}(?:\s*\(|\s|$))")
@@ -39,16 +39,13 @@ def parse_attribute_pairs(text: str) -> Pairs:
     pairs: Pairs = []
     position = 0
     while key := _WORD.search(text, position):
-        start = key.end()
-        while text[start : start + 1] in (" ", "\t"):
-            start += 1
-        if text[start : start + 1] != "(":
-            pairs.append((key[0], ""))
-            position = key.end()
-            continue
-        end = _closing_parenthesis(text, start)
-        pairs.append((key[0], strip_displayed_value(text[start + 1 : end])))
-        position = end + 1
+        position = key.end()
+        value = ""
+        if key["opens"]:
+            end = _closing_parenthesis(text, position - 1)
+            value = strip_displayed_value(text[position:end])
+            position = end + 1
+        pairs.append((key["keyword"], value))
     return pairs
 
 
@@ -183,7 +180,8 @@ def read_amq_objects(
     kind = AMQ_KINDS.get(code, "")
     if not kind:
         return [], end
-    block = [_inline_attributes(lines[index]), *lines[index + 1 : end]]
+    message_end = _TAIL.search(lines[index]) if "(" in lines[index] else None
+    block = [(lines[index][message_end.end() :] if message_end else ""), *lines[index + 1 : end]]
     # Lines from other programs may have interrupted the block, so look for more of it.
     body, end = _extend_across_interruptions(lines, block, end, kind)
     displayed = list(group_into_objects(_parse_attributes(body, index + 1), kind))
@@ -197,13 +195,9 @@ def read_amq_objects(
     begin = _find_object_start(lines, end, kind)
     if begin is None:
         return [DisplayObject(index + 1, kind, {}, unread=lines[index].strip())], end
-    return _objects_at(lines, begin, kind)
-
-
-def _inline_attributes(message_line: str) -> str:
-    """Return the attributes that follow an AMQ message on its own line, or ''."""
-    message_end = _TAIL.search(message_line) if "(" in message_line else None
-    return message_line[message_end.end() :] if message_end else ""
+    end = _end_of_block(lines, begin)
+    body, end = _extend_across_interruptions(lines, [*lines[begin:end]], end, kind)
+    return list(group_into_objects(_parse_attributes(body, begin + 1), kind)), end
 
 
 def group_into_objects(
@@ -243,15 +237,7 @@ def _end_of_block(lines: Sequence[str], index: int) -> int:
 
 @lru_cache(maxsize=4096)
 def _is_attribute_or_blank(line: str) -> bool:
-    """Return whether a line of DISPLAY output is blank or starts with an attribute."""
     return not line.strip() or bool(_PLAIN.match(line))
-
-
-def _objects_at(lines: Sequence[str], begin: int, kind: str) -> tuple[list[DisplayObject], int]:
-    """Parse the displayed objects that begin at a line; also return the next line's index."""
-    end = _end_of_block(lines, begin)
-    body, end = _extend_across_interruptions(lines, [*lines[begin:end]], end, kind)
-    return list(group_into_objects(_parse_attributes(body, begin + 1), kind)), end
 
 
 def _extend_across_interruptions(
@@ -284,7 +270,7 @@ def _continues_object(line: str, body: Sequence[str], kind: str) -> bool:
     if not attribute_lines or not key or key[0] not in DISPLAYED_KEYWORDS.get(kind, ()):
         return False
     is_aligned = _indent(line) == _indent(attribute_lines[-1])
-    return is_aligned and not _has_keyword(attribute_lines, key[0])
+    return is_aligned and not any(key[0] in KEY.findall(line) for line in attribute_lines)
 
 
 def _find_resumption(lines: Sequence[str], index: int) -> int | None:
@@ -295,18 +281,9 @@ def _find_resumption(lines: Sequence[str], index: int) -> int | None:
     for at in range(index, min(len(lines), index + _MAX_FOREIGN_LINES)):
         if _is_attribute_or_blank(lines[at]) and KEY.match(lines[at].lstrip()):
             return at
-        if (
-            _NEXT_STATEMENT.match(lines[at])
-            or _MQ_TEXT.search(lines[at])
-            or _is_malformed_attribute(lines[at])
-        ):
+        if _ends_search(lines[at]) or _MQ_TEXT.search(lines[at]):
             return None
     return None
-
-
-def _has_keyword(lines: Iterable[str], key: str) -> bool:
-    """Return whether any of these lines of DISPLAY output has the attribute `key`."""
-    return any(key in KEY.findall(line) for line in lines)
 
 
 def _find_object_start(lines: Sequence[str], index: int, kind: str) -> int | None:
@@ -319,9 +296,13 @@ def _find_object_start(lines: Sequence[str], index: int, kind: str) -> int | Non
         word = _FIRST_WORD.match(lines[at])
         if word is not None and FIRST_KEYS.get(word[1]) == kind and _PLAIN.match(lines[at]):
             return at
-        if _NEXT_STATEMENT.match(lines[at]) or _is_malformed_attribute(lines[at]):
+        if _ends_search(lines[at]):
             return None
     return None
+
+
+def _ends_search(line: str) -> bool:
+    return bool(_NEXT_STATEMENT.match(line)) or _is_malformed_attribute(line)
 
 
 def _is_malformed_attribute(line: str) -> bool:
@@ -350,15 +331,8 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
         return index + 1
     # A namelist's names can take any number of lines, and can look like keywords.
     if "NAMES(" in text:
-        later_indexes = range(index + 1, len(lines))
-        return next(
-            (
-                line_index + 1
-                for line_index in later_indexes
-                if lines[line_index].strip().endswith(")")
-            ),
-            len(lines),
-        )
+        ends = (at + 1 for at in range(index + 1, len(lines)) if lines[at].strip().endswith(")"))
+        return next(ends, len(lines))
     for end in range(index + 1, min(len(lines), index + _MAX_VALUE_LINES)):
         line = lines[end].strip()
         if not line or _begins_attribute(line):
@@ -410,7 +384,6 @@ def _join_wrapped_lines(body: Sequence[str]) -> Iterator[Line]:
 
 
 def _indent(line: str) -> int:
-    """Return the number of leading blanks."""
     return len(line) - len(line.lstrip())
 
 
@@ -426,9 +399,7 @@ def _has_attribute_at(line: str, column: int) -> bool:
 @lru_cache(maxsize=4096)
 def _is_two_column_line(line: str, column: int) -> bool:
     """Return whether a DISPLAY line has exactly two attributes, the second at this column."""
-    if not _has_attribute_at(line, column):
-        return False
-    return (
+    return _has_attribute_at(line, column) and (
         len(parse_attribute_pairs(line[:column])) == len(parse_attribute_pairs(line[column:])) == 1
     )
 
@@ -441,9 +412,9 @@ def _parse_columns(line: str, column: int) -> Pairs:
     for half in halves:
         text = half.strip()
         key = KEY.match(text)
-        is_free_text = key is not None and key[0] in _FREE_TEXT
         # The length check ensures that the text fits one column, and so is a single attribute.
-        if key and is_free_text and text.endswith(")") and len(half) <= column + SECOND_COLUMN:
+        fits = len(half) <= column + SECOND_COLUMN
+        if key and key[0] in _FREE_TEXT and text.endswith(")") and fits:
             # A description may hold parentheses that do not match, so the last one counts.
             pairs.append((key[0], strip_displayed_value(text[text.index("(") + 1 : -1])))
         else:

@@ -32,7 +32,6 @@ _CLUSQMGR: Final = (
 
 
 def _keyword_set(text: str) -> frozenset[str]:
-    """Split blank-separated MQSC keywords into a frozenset."""
     return frozenset(text.split())
 
 

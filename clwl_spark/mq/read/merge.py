@@ -1,20 +1,18 @@
 """Merge the rows from many files into one row per table key.
 
-A row's `stamp` is the time when its object was last altered, or '' if the file does not show it. A
-row `knows` the columns that its file states. It is `partial` if it comes from a source such as
-DISPLAY output, where an omitted attribute is unknown and not the default.
-
 Source: CONTRACT, 8 and 9.
 """
 
 from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial, reduce
 from typing import Final
 
 from clwl_spark.mq.attributes import ATTRIBUTES, RECEIVING, Role, columns_with_role, effective_value
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.records import DISPUTED_STATUS, MAX_REJECT_TEXT, Reject, SourcedRow
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS
+from clwl_spark.rows import group_by, only_keys, without_nulls
 
 KEYS: Final[dict[str, tuple[str, ...]]] = {
     "queue_managers": ("observer", "qmgr"),
@@ -72,21 +70,13 @@ def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
         else:
             rows_by_key.setdefault(_row_key(row), []).append(row)
     if rows_without_cluster:
-        _add_to_each_cluster(rows_without_cluster, rows_by_key)
+        keys_by_object = group_by(rows_by_key, lambda key: key[:_CLUSTER_IN_KEY])
+        for row in rows_without_cluster:
+            object_key = _row_key(row)[:_CLUSTER_IN_KEY]
+            for key in keys_by_object.get(object_key, [(*object_key, "")]):
+                placed = replace(row, values={**row.values, "cluster": key[_CLUSTER_IN_KEY]})
+                rows_by_key.setdefault(key, []).append(placed)
     return rows_by_key.values()
-
-
-def _add_to_each_cluster(rows: list[SourcedRow], rows_by_key: dict[Key, list[SourcedRow]]) -> None:
-    """Add rows that lack their cluster to `rows_by_key`, once for each cluster of their object."""
-    keys_by_object: dict[Key, list[Key]] = {}
-    for key in rows_by_key:
-        keys_by_object.setdefault(key[:_CLUSTER_IN_KEY], []).append(key)
-    for row in rows:
-        object_key = _row_key(row)[:_CLUSTER_IN_KEY]
-        unclustered_key = (*object_key, "")
-        for key in keys_by_object.get(object_key, [unclustered_key]):
-            placed = replace(row, values={**row.values, "cluster": key[_CLUSTER_IN_KEY]})
-            rows_by_key.setdefault(key, []).append(placed)
 
 
 def _row_key(row: SourcedRow) -> Key:
@@ -112,10 +102,7 @@ def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
 
 def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     """Merge several files' rows for one MQ object into one; add conflicts to `rejects`."""
-    merged, *others = rows
-    for row in others:
-        merged = _merge_pair(merged, row, rejects)
-    return merged
+    return reduce(partial(_merge_pair, rejects=rejects), rows)
 
 
 def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
@@ -131,27 +118,32 @@ def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> Sour
         return _merge_definitions(*((row, old) if "" < row.stamp < old.stamp else (old, row)))
     if row.table == "listeners":  # A running listener keeps its port when it is altered.
         # So the row with a status takes precedence, and otherwise the later one does.
-        return (
-            _fill_gaps(row, old)
-            if row.knows("status") or not old.knows("status")
-            else _fill_gaps(old, row)
-        )
+        is_first = row.knows("status") or not old.knows("status")
+        return _fill_nulls(row, old) if is_first else _fill_nulls(old, row)
     return _merge_attributes(old, row, rejects)
 
 
 def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
     """Merge two rows of one object, where `old` is the earlier one.
 
-    Rows that agree fill each other's gaps. If they conflict, the one that was altered later wins.
+    Rows that agree complete each other. If they conflict, the one that was altered later wins.
     If their times do not decide, the conflict is reported in `rejects`.
     """
     column = _conflicting_column(old, row)
     if not column:
-        return _with_later_counts(_fill_gaps(old, row), row)
+        merged = _fill_nulls(old, row)
+        # Values that keep changing, such as a queue's depth, come from the later row.
+        counts = without_nulls(only_keys(row.values, columns_with_role(row.table, Role.COUNT)))
+        return replace(merged, values=merged.values | counts) if counts else merged
     if old.stamp and row.stamp and old.stamp != row.stamp:
         older, newer = sorted((old, row), key=lambda candidate: candidate.stamp)
-        # A row that states all columns needs nothing from the older one.
-        return newer if newer.known() is None else _overlay_stated(newer, older)
+        stated = newer.known()
+        if stated is None:  # It states all columns, and needs nothing from the older row.
+            return newer
+        # `_fill_nulls` merges the rows' times and known columns. Its values are replaced, because
+        # it would overwrite a null that the newer row states.
+        overlaid = older.values | only_keys(newer.values, stated)
+        return replace(_fill_nulls(newer, older), values=overlaid)
     return _settle_conflict(old, row, column, rejects)
 
 
@@ -172,7 +164,13 @@ def _settle_conflict(
     if disputed and not are_instances:
         rejects.append(_status_reject(old, row, disputed))
     elif not is_receiver:
-        rejects.append(_conflict_reject(old, row, column))
+        key = ", ".join(map(str, _row_key(row)[1:]))
+        reason = (
+            f"the files disagree about {key} ({row.table}): {column} is {row.values[column]!r} at "
+            f"{row.file}:{row.line} and {old.values[column]!r} at {old.file}:{old.line}, and no "
+            "ALTDATE shows which is newer. Remove the outdated one"
+        )
+        rejects.append(Reject(row.file, row.line, key[:MAX_REJECT_TEXT], reason))
     # An outage that only one of two undated files shows is a doubt, and must not count as harm.
     return min(old, row, key=_status_tier) if is_receiver or disputed == "status" else old
 
@@ -212,9 +210,8 @@ def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
     """Return the first column in which two rows of one MQ object contradict each other, or ''."""
     for column, old_value in old.values.items():
         new_value = new.values.get(column)
-        if old_value == new_value or not (old.knows(column) and new.knows(column)):
-            continue
-        if _is_contradiction(old.table, column, old_value, new_value):
+        differs = old_value != new_value and old.knows(column) and new.knows(column)
+        if differs and _is_contradiction(old.table, column, old_value, new_value):
             return column
     return ""
 
@@ -233,7 +230,7 @@ def _is_contradiction(table: str, column: str, old: object, new: object) -> bool
     return effective_value(table, column, old) != effective_value(table, column, new)
 
 
-def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
+def _fill_nulls(row: SourcedRow, other: SourcedRow) -> SourcedRow:
     """Return a row with its unstated and null values taken from another row."""
     merged = {
         column: value
@@ -246,32 +243,13 @@ def _fill_gaps(row: SourcedRow, other: SourcedRow) -> SourcedRow:
     # None means that a row states all columns, and then the merged row does too.
     stated = None if own_columns is None or other_columns is None else own_columns | other_columns
     stamp = max(row.stamp, other.stamp)
-    partial = row.partial and other.partial
+    is_partial = row.partial and other.partial
     # `filtered` marks a row whose DISPLAY may have left out other instances of the object. The
     # marks sort by how much may be missing, so keep that of the more complete DISPLAY.
     filtered = min(row.filtered, other.filtered)
     return replace(
-        row, values=merged, stamp=stamp, partial=partial, shown=stated, filtered=filtered
+        row, values=merged, stamp=stamp, partial=is_partial, shown=stated, filtered=filtered
     )
-
-
-def _with_later_counts(row: SourcedRow, later: SourcedRow) -> SourcedRow:
-    """Return a row with its changing status values, such as queue depth, from a later row."""
-    columns = columns_with_role(row.table, Role.COUNT)
-    counts = {
-        column: count
-        for column, count in later.values.items()
-        if column in columns and count is not None
-    }
-    return replace(row, values={**row.values, **counts}) if counts else row
-
-
-def _overlay_stated(newer: SourcedRow, older: SourcedRow) -> SourcedRow:
-    """Return an MQ object's older row, overwritten with the values that the newer one states."""
-    stated = {column: value for column, value in newer.values.items() if newer.knows(column)}
-    # `_fill_gaps` merges the rows' times and known columns. Its values are replaced, because it
-    # would overwrite a null that the newer row states.
-    return replace(_fill_gaps(newer, older), values={**older.values, **stated})
 
 
 def _status_tier(row: SourcedRow) -> int:
@@ -288,14 +266,3 @@ def _status_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
         "name, as in status_2026-09-07_0600.txt"
     )
     return Reject(new.file, new.line, DISPUTED_STATUS, reason)
-
-
-def _conflict_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
-    """Build the reject for two files that disagree about an MQ object, naming both locations."""
-    key = ", ".join(str(new.values[part]) for part in KEYS[new.table])
-    reason = (
-        f"the files disagree about {key} ({new.table}): {column} is {new.values[column]!r} at "
-        f"{new.file}:{new.line} and {old.values[column]!r} at {old.file}:{old.line}, and no "
-        "ALTDATE shows which is newer. Remove the outdated one"
-    )
-    return Reject(new.file, new.line, key[:MAX_REJECT_TEXT], reason)

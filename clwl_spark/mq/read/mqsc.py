@@ -10,7 +10,7 @@ Source: MQSC reference, "Rules for using MQSC commands"; CONTRACT, 4.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Final, NamedTuple, cast
@@ -41,6 +41,7 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.values import CONVERTED, DISPLAY_ONLY, misspelling_of, normalize_trigger
 from clwl_spark.mq.syntax import QUOTED, SECRETS, unquote_value
+from clwl_spark.rows import without_empty
 
 _NOTE: Final = re.compile(
     rf"\b(ALTDATE|ALTTIME|QMID|QSGNAME|{BESIDE}|{PARTIAL}|{UNIFORM}|{values.INCOMPLETE})"
@@ -226,9 +227,10 @@ def _bare_keywords(written_values: Attributes) -> frozenset[str]:
 
     These are interpreted attributes, passwords, and words that MQ does not have.
     """
-    bare = (keyword for keyword, text in written_values.items() if not text)
     return frozenset(
-        word for word in bare if word in _USED or word in SECRETS or word not in EVERY_KEYWORD
+        word
+        for word, text in written_values.items()
+        if not text and (word in _USED or word in SECRETS or word not in EVERY_KEYWORD)
     )
 
 
@@ -268,8 +270,7 @@ def changes_definitions(text: str) -> bool:
     # Without a name or an attribute with a value, the line is prose that starts with a verb.
     if word not in OTHER_OBJECTS and (head["opens_name"] or _WITH_VALUE.match(text, head.end())):
         verb = VERBS[head["verb"].upper()]
-        reason = f"MQ has no object type {word} for the {verb} command"
-        raise StatementError(reason)
+        raise StatementError(f"MQ has no object type {word} for the {verb} command")
     return False
 
 
@@ -280,9 +281,7 @@ def is_mqsc_command(text: str, *, changing: bool = False) -> bool:
     """
     verb, word = verb_and_object_type(text)
     # `VERBS` and `OBJECTS` cover only the commands that change stored objects.
-    if verb in VERBS and word in OBJECTS:
-        return True
-    return bool(word) and not changing  # `word` is '' if the text is not MQSC.
+    return verb in VERBS and word in OBJECTS if changing else bool(word)
 
 
 def verb_and_object_type(text: str) -> tuple[str, str]:
@@ -346,15 +345,23 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
         raise StatementError(_syntax_error_reason(text, error)) from error
     # Every object except the queue manager needs a name.
     if not isinstance(command, Command) or (command.kind != "qmgr" and not command.name):
-        reason = (
+        raise StatementError(
             "not a valid MQSC command: no object name. Add the name in parentheses, as in "
             "QLOCAL(ORDERS)"
         )
-        raise StatementError(reason)
     if _hides_a_secret(command):
         raise StatementError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
     _check_keywords(command, lenient=lenient)
     return command
+
+
+def parsed_commands(scripts: Iterable[ScriptCommand]) -> Iterator[tuple[ScriptCommand, Command]]:
+    """Yield each deferred command as it was written and in its parsed form."""
+    for script in scripts:
+        try:
+            yield script, parse_command(script.text, lenient=True)
+        except StatementError:
+            continue  # It is reported when it is applied.
 
 
 def _syntax_error_reason(text: str, error: UnexpectedInput) -> str:
@@ -377,11 +384,8 @@ def _hides_a_secret(command: Command) -> bool:
     ended up inside another attribute's value.
     """
     # Only a value with a parenthesis can have a whole attribute inside it.
-    nested = (
-        attribute_text for attribute_text in command.attributes.values() if "(" in attribute_text
-    )
     return any(map(is_secret, command.bare)) or any(
-        without_passwords(attribute_text) != attribute_text for attribute_text in nested
+        "(" in text and without_passwords(text) != text for text in command.attributes.values()
     )
 
 
@@ -431,7 +435,10 @@ def _check_keywords(command: Command, *, lenient: bool) -> None:
     unknown = {*command.others, *command.attributes} - DEFINED[group]
     corrections: dict[str, str] = {}
     if lenient and unknown:
-        corrections = _likely_corrections(unknown - EVERY_KEYWORD, DEFINED[group])
+        unheard_of = sorted(unknown - EVERY_KEYWORD)
+        corrections = without_empty(
+            {word: misspelling_of(word, DEFINED[group]) for word in unheard_of}
+        )
         maybe_newer = unknown - EVERY_KEYWORD - command.bare - corrections.keys()
         unknown -= maybe_newer
     if unknown:
@@ -439,9 +446,3 @@ def _check_keywords(command: Command, *, lenient: bool) -> None:
         hints = [f"; {word} may be a misspelling of {right}" for word, right in corrections.items()]
         keywords = ", ".join(sorted(unknown))
         raise StatementError(f"{object_type} has no attribute {keywords}{''.join(hints)}")
-
-
-def _likely_corrections(keywords: set[str], valid: frozenset[str]) -> dict[str, str]:
-    """Map the keywords that seem misspelt, in alphabetical order, to those that were meant."""
-    corrections = {keyword: misspelling_of(keyword, valid) for keyword in sorted(keywords)}
-    return {keyword: correct for keyword, correct in corrections.items() if correct}

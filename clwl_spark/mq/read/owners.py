@@ -3,18 +3,15 @@
 A file's name counts only if the contents agree: APP.mqsc and GW.mqsc are two queue managers, but
 QUEUES.mqsc and CHANNELS.mqsc are not.
 
-A script's owner is the queue manager that runs it. A reading is one parsed file. Its `script` is
-its MQSC text, which is kept only if it may have to be parsed again. Its `deployment` is set if it
-is a Kubernetes, Compose or shell file, and its `ini` if it has qm.ini's uniform cluster settings.
+A script's owner is the queue manager that runs it.
 """
 
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from functools import cached_property
 from itertools import chain, combinations
 from pathlib import PurePath
 from typing import Final
@@ -23,9 +20,17 @@ from clwl_spark.errors import first_names
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
 from clwl_spark.mq.read.deployments import INSERT, QMGR_NAME, Item, Mount, is_qmgr_name
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
-from clwl_spark.mq.read.records import Definition
-from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.mq.read.records import (
+    Definition,
+    all_definitions,
+    by_name,
+    definitions_of,
+    with_subtype,
+)
+from clwl_spark.mq.read.texts import FileReading, all_qmgrs, all_states, parse_file
 from clwl_spark.mq.read.uniform import apply_to_members
+from clwl_spark.mq.text.lists import other_than
+from clwl_spark.rows import group_by, only_keys, without_empty, without_keys, without_nulls
 
 _TO: Final = re.compile(
     r"(.*?)[._]?(?<![A-Za-z0-9])TO[._](.+)|([^._]+)[._]([^._]+)|([^.]+)\.([^.]+)"
@@ -41,7 +46,7 @@ def confirmed_names(
     """
     evidence = _NameEvidence(scripts.values(), others)
     names = {file: evidence.qmgr_of(PurePath(file), script) for file, script in scripts.items()}
-    return {file: name for file, name in names.items() if name}
+    return without_empty(names)
 
 
 class _NameEvidence:
@@ -53,11 +58,11 @@ class _NameEvidence:
         aliases = _names_of_type(objects, "QREMOTE")
         self.referenced = _values_of(objects, "RQMNAME") - aliases
         # `others` are the files whose queue managers are already known.
-        self.referenced |= {name for reading in others for name in reading.qmgrs}
+        self.referenced |= all_qmgrs(others)
         self.clusters = _values_of(objects, "CLUSTER")
         # Channel name -> its number of definitions. Two suggest that the files have both ends.
         self.channel_ends = Counter(
-            definition.name for definition in objects if definition.subtype in MESSAGE_CHANNEL_TYPES
+            channel.name for channel in with_subtype(objects, *MESSAGE_CHANNEL_TYPES)
         )
         self.are_all_members = _each_shares_a_cluster(scripts)
 
@@ -68,7 +73,12 @@ class _NameEvidence:
         refer to QM1. An upper-case name is enough if all scripts define members of shared clusters.
         """
         defined = file_objects(script)
-        channel_names = self._own_channel_names(defined)
+        # Only its CLUSRCVRs count, and the message channels whose other end is also in the files.
+        channel_names = " ".join(
+            definition.name
+            for definition in defined
+            if definition.subtype == "CLUSRCVR" or self.channel_ends[definition.name] > 1
+        )
         # A script named after the destination of its remote queues is not the destination's.
         remote_queues = [definition for definition in defined if definition.attributes.get("RNAME")]
         referenced = self.referenced - _values_of(remote_queues, "RQMNAME")
@@ -84,45 +94,34 @@ class _NameEvidence:
         name = name_in_channels(defined)
         return name if name in referenced and name.upper() in file_name_words(path) else ""
 
-    def _own_channel_names(self, defined: Sequence[Definition]) -> str:
-        """Return a script's channel names as one text, to search for its queue manager's name.
-
-        Only its CLUSRCVRs count, and the message channels whose other end is also in the files.
-        """
-        return " ".join(
-            definition.name
-            for definition in defined
-            if definition.subtype == "CLUSRCVR" or self.channel_ends[definition.name] > 1
-        )
-
 
 def _all_objects(readings: Iterable[FileReading]) -> list[Definition]:
-    return [definition for reading in readings for definition in file_objects(reading)]
+    return all_definitions(all_states(readings))
 
 
-def _values_of(objects: Iterable[Definition], keyword: str) -> set[str | None]:
-    """Return the objects' values of an attribute, with None for those that lack it."""
-    return {definition.attributes.get(keyword) for definition in objects}
+def _values_of(objects: Iterable[Definition], *keywords: str) -> set[str]:
+    """Return the objects' values of some attributes, except blanks."""
+    return {each.attributes.get(keyword, "") for each in objects for keyword in keywords} - {""}
+
+
+def _addressed_qmgrs(objects: Iterable[Definition]) -> set[str]:
+    """Return the queue managers that objects send to."""
+    return _values_of(objects, "RQMNAME", "DESTQMGR")
 
 
 def _names_of_type(objects: Iterable[Definition], *subtypes: str) -> set[str]:
-    return {definition.name for definition in objects if definition.subtype in subtypes}
+    return set(by_name(with_subtype(objects, *subtypes)))
 
 
 def _each_shares_a_cluster(scripts: Iterable[FileReading]) -> bool:
     """Return whether every script has a CLUSRCVR in a cluster that another script joins too."""
     clusters_by_script = [
-        {
-            definition.attributes.get("CLUSTER", "")
-            for definition in file_objects(script)
-            if definition.subtype == "CLUSRCVR"
-        }
-        for script in scripts
+        {each.attributes.get("CLUSTER", "") for each in with_subtype(objects, "CLUSRCVR")}
+        for objects in map(file_objects, scripts)
     ]
-    member_count = Counter(cluster for clusters in clusters_by_script for cluster in clusters)
-    return all(
-        any(member_count[cluster] > 1 for cluster in clusters) for clusters in clusters_by_script
-    )
+    member_count = Counter(chain(*clusters_by_script))
+    shared = {cluster for cluster, members in member_count.items() if members > 1}
+    return all(clusters & shared for clusters in clusters_by_script)
 
 
 def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
@@ -131,16 +130,11 @@ def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
     A name is confirmed if it is part of a channel's name, is an RQMNAME or CLUSQMGR, or is stated
     in a file's contents.
     """
-    objects = _all_objects(readings)
-    channels = " ".join(definition.name for definition in objects if definition.kind == "channel")
-    referenced = _values_of(objects, "RQMNAME") | _values_of(objects, "CLUSQMGR")
-    referenced |= {name for reading in readings if reading.is_named for name in reading.qmgrs}
-    stems = {
-        qmgr
-        for reading in readings
-        for qmgr in reading.qmgrs
-        if qmgr == PurePath(reading.source).stem
-    }
+    states = all_states(readings)
+    channels = " ".join(by_name(definitions_of(states, "channel")))
+    referenced = _values_of(all_definitions(states), "RQMNAME", "CLUSQMGR")
+    referenced |= all_qmgrs(reading for reading in readings if reading.is_named)
+    stems = {state.qmgr for state in states if state.qmgr == PurePath(state.source).stem}
     return {stem for stem in stems - referenced if not _is_word_of(stem, channels)}
 
 
@@ -156,12 +150,9 @@ def name_in_channels(objects: Sequence[Definition]) -> str:
 
     For example, a sender QM1.TO.QM2 is defined on QM1. All channels must give the same name.
     """
-    names: set[str] = set()
-    for definition in objects:
-        if definition.subtype == "CLUSRCVR":
-            names.add(_name_in_cluster_receiver(definition))
-        elif definition.subtype in MESSAGE_CHANNEL_TYPES:
-            names |= _name_of_own_end(definition)
+    names = set(map(_name_in_cluster_receiver, with_subtype(objects, "CLUSRCVR")))
+    for channel in with_subtype(objects, *MESSAGE_CHANNEL_TYPES):
+        names |= _name_of_own_end(channel)
     name = names.pop() if len(names) == 1 else ""
     return name if QMGR_NAME.fullmatch(name) else ""
 
@@ -185,7 +176,7 @@ def _name_of_own_end(channel: Definition) -> set[str]:
     if match is None:
         return {""}
     # `_TO` has a pair of groups for each naming convention, and only one pair matches.
-    sender, receiver = (name for name in match.groups() if name is not None)
+    sender, receiver = other_than(match.groups(), None)
     own_end = receiver if channel.subtype in ("RCVR", "RQSTR") else sender
     return {own_end} - {""}
 
@@ -196,8 +187,7 @@ def file_name_words(path: PurePath) -> list[str]:
 
 
 def file_objects(reading: FileReading) -> list[Definition]:
-    """Return the MQ object definitions in a parsed file, for all of its queue managers."""
-    return [definition for state in reading.states for definition in state.objects.values()]
+    return all_definitions(reading.states)
 
 
 PLACEHOLDER: Final = "UNNAMED"
@@ -250,6 +240,7 @@ class Owners:
     readings: list[FileReading]
     inferred: dict[str, Owner] = field(default_factory=dict)
     member_notes: list[str] = field(default_factory=list)
+    _trials: dict[str, FileReading] = field(default_factory=dict, repr=False, compare=False)
 
     def infer(
         self,
@@ -270,9 +261,8 @@ class Owners:
         # This step also collects notes on which shared scripts were applied to which members.
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
         if known:
-            self._assign_owners(
-                {source: known[source] for source in self._nameless_scripts() if source in known}
-            )
+            nameless = self._nameless_scripts()
+            self._assign_owners({source: known[source] for source in nameless if source in known})
         scripts = self._nameless_scripts()
         # A file's name counts only if there are other files to compare it with.
         if scripts and len(self.readings) > 1:
@@ -295,11 +285,7 @@ class Owners:
         # If the guessed names leave a destination unexplained, one is probably wrong. Undo them
         # all.
         if guessed_sources and self._has_unexplained_names():
-            self.inferred = {
-                source: owner
-                for source, owner in self.inferred.items()
-                if source not in guessed_sources
-            }
+            self.inferred = without_keys(self.inferred, guessed_sources)
             self.readings = [
                 replace(parse_file(reading.script, reading.source), deployment=reading.deployment)
                 if reading.source in guessed_sources
@@ -311,20 +297,22 @@ class Owners:
     @property
     def notes(self) -> list[str]:
         """Notes for the user on which queue managers were inferred, and from what."""
-        files: dict[tuple[tuple[str, ...], OwnerEvidence], list[str]] = {}
-        for source, owner in self.inferred.items():
-            files.setdefault((owner.qmgrs, owner.evidence), []).append(source)
-        by_name = [qmgrs[0] for qmgrs, evidence in files if evidence == OwnerEvidence.FILE_NAME]
-        notes = [
-            f"the MQSC in {first_names(sources)} was applied to {' and '.join(qmgrs)}, "
-            f"{'each of which' if len(qmgrs) > 1 else 'which'} {evidence.value}"
-            for (qmgrs, evidence), sources in files.items()
-            if evidence != OwnerEvidence.FILE_NAME
-        ]
-        if by_name:
+        inferred = self.inferred
+        files = group_by(inferred, lambda file: (inferred[file].qmgrs, inferred[file].evidence))
+        from_file_names = []
+        notes = []
+        for (qmgrs, evidence), sources in files.items():
+            if evidence == OwnerEvidence.FILE_NAME:
+                from_file_names.append(qmgrs[0])
+            else:
+                notes.append(
+                    f"the MQSC in {first_names(sources)} was applied to {' and '.join(qmgrs)}, "
+                    f"{'each of which' if len(qmgrs) > 1 else 'which'} {evidence.value}"
+                )
+        if from_file_names:
             notes.append(
-                f"queue manager names were taken from file names: {first_names(by_name)}. Use "
-                "--observer to override"
+                f"queue manager names were taken from file names: {first_names(from_file_names)}. "
+                "Use --observer to override"
             )
         return [*self.member_notes, *notes]
 
@@ -341,14 +329,8 @@ class Owners:
 
         Names that were only guessed are left out.
         """
-        deployments = [reading.deployment for reading in self.readings if reading.deployment]
-        names = {
-            qmgr
-            for deployment in deployments
-            for qmgr in (*deployment.resources, *deployment.names)
-        }
-        names |= {qmgr for reading in self.readings for qmgr in reading.qmgrs}
-        return names - {"", *self.guessed_names()}
+        deployed = [reading.deployment.qmgrs for reading in self.readings if reading.deployment]
+        return all_qmgrs(self.readings).union(*deployed) - {"", *self.guessed_names()}
 
     def guessed_names(self) -> set[str]:
         """Return the queue manager names that were guessed for scripts, and are unconfirmed."""
@@ -371,7 +353,7 @@ class Owners:
             names |= _qmgrs_reached_through(receivers, file_objects(self.trial(reading)))
         # A name that this script defines is an alias or a transmission queue here. Its messages
         # only pass through, so it is not this queue manager's own name.
-        names -= {definition.name for definition in defined}
+        names -= by_name(defined).keys()
         return names.pop() if len(names) == 1 else ""
 
     def trial(self, reading: FileReading) -> FileReading:
@@ -388,11 +370,6 @@ class Owners:
     def _trial_objects(self) -> list[Definition]:
         """Return the objects of all files, including scripts whose queue manager is unknown."""
         return _all_objects(map(self.trial, self.readings))
-
-    @cached_property
-    def _trials(self) -> dict[str, FileReading]:
-        """The cache of scripts parsed under a dummy queue manager name, by file."""
-        return {}
 
     def _nameless_scripts(self) -> dict[str, FileReading]:
         """Return each script whose queue manager is unknown, parsed under a dummy name, by file."""
@@ -435,12 +412,10 @@ class Owners:
         if not mounts:
             return {}
 
-        owners = {}
-        for source, script in self._nameless_scripts().items():
-            owner = _owner_by_mounts(source, script, mounts, items)
-            if owner is not None:
-                owners[source] = owner
-        return owners
+        scripts = self._nameless_scripts().items()
+        return without_nulls(
+            {source: _owner_by_mounts(script, mounts, items) for source, script in scripts}
+        )
 
     def _owners_by_resources(self) -> dict[str, Owner]:
         """Assign a folder's scripts to the only Kubernetes QueueManager resource in that folder.
@@ -452,15 +427,15 @@ class Owners:
         qmgrs_by_folder = self._resources_by_folder()
         if not qmgrs_by_folder:  # Parsing the scripts again would be wasted work.
             return {}
-        scripts = self._unshared_scripts()
+        by_folder = group_by(
+            self._unshared_scripts(), lambda script: PurePath(script.source).parent
+        )
 
         owners: dict[str, Owner] = {}
         for folder, (name, *other_names) in qmgrs_by_folder.items():
             is_only_resource = name and not other_names
-            if not is_only_resource:
-                continue
-            folder_scripts = _scripts_in(folder, scripts)
-            if self._could_belong_to(folder_scripts, name):
+            folder_scripts = {script.source: script for script in by_folder.get(folder, ())}
+            if is_only_resource and self._could_belong_to(folder_scripts, name):
                 owners |= dict.fromkeys(folder_scripts, Owner((name,), OwnerEvidence.RESOURCE))
         return owners
 
@@ -501,17 +476,14 @@ class Owners:
             return {}
 
         # A name is confirmed, and not a guess, if a file declares it or an object sends to it.
-        confirmed = declared | {*_addressed_qmgrs(self._trial_objects())}
-        names = {file: name_in_channels(file_objects(script)) for file, script in scripts.items()}
-        owners = {}
-        for file, name in names.items():
-            if not name:
-                continue
+        confirmed = declared | _addressed_qmgrs(self._trial_objects())
+        suggested = group_by(scripts, lambda file: name_in_channels(file_objects(scripts[file])))
+        owners: dict[str, Owner] = {}
+        for name, files in suggested.items():
             # All scripts that suggest this name must be able to share one queue manager.
-            same_name = {other: scripts[other] for other in names if names[other] == name}
-            if self._could_belong_to(same_name, name, by_path=False):
-                is_guess = name not in confirmed
-                owners[file] = Owner((name,), OwnerEvidence.CHANNELS, is_guess=is_guess)
+            if name and self._could_belong_to(only_keys(scripts, files), name, by_path=False):
+                owner = Owner((name,), OwnerEvidence.CHANNELS, is_guess=name not in confirmed)
+                owners |= dict.fromkeys(files, owner)
         return owners
 
     def _owners_by_only_name(self, other: "Owners") -> dict[str, Owner]:
@@ -566,10 +538,12 @@ class Owners:
         suggests another queue manager.
         """
         # A queue manager does not send to itself through a transmission queue.
-        if _transmits_to(name, _all_objects(scripts.values())):
+        objects = _all_objects(scripts.values())
+        via_xmitq = (definition for definition in objects if definition.attributes.get("XMITQ"))
+        if name in _addressed_qmgrs(via_xmitq) or name in by_name(filter(_is_xmitq, objects)):
             return False
         if by_path:
-            addressed = {*_addressed_qmgrs(self._trial_objects())}
+            addressed = _addressed_qmgrs(self._trial_objects())
             if any(other_qmgr_in(source, name, addressed) for source in scripts):
                 return False
         # Compare the scripts with each other, and with the files that are already for `name`. Two
@@ -589,22 +563,19 @@ class Owners:
         """
         objects = [
             (state.qmgr, definition)
-            for reading in self.readings
-            for state in reading.states
+            for state in all_states(self.readings)
             for definition in state.objects.values()
         ]
         known = {qmgr for qmgr, _ in objects}
-        known |= {definition.name for _, definition in objects if _is_qmgr_alias(definition)}
+        # A QREMOTE without an RNAME is a queue manager alias.
+        remote_queues = with_subtype(_all_objects(self.readings), "QREMOTE")
+        known |= {queue.name for queue in remote_queues if not queue.attributes.get("RNAME")}
         outbound_xmitqs = _outbound_xmitqs(objects)
         return any(
             name not in known and (qmgr, _xmitq_to(name, definition)) not in outbound_xmitqs
             for qmgr, definition in objects
             for name in _addressed_qmgrs([definition])
         )
-
-
-def _is_qmgr_alias(definition: Definition) -> bool:
-    return definition.subtype == "QREMOTE" and not definition.attributes.get("RNAME")
 
 
 def _is_xmitq(definition: Definition) -> bool:
@@ -632,13 +603,6 @@ def _outbound_xmitqs(objects: Sequence[tuple[str, Definition]]) -> set[tuple[str
     }
 
 
-def _transmits_to(qmgr: str, objects: Sequence[Definition]) -> bool:
-    """Return whether objects send to a queue manager by an XMITQ, or have one named after it."""
-    via_xmitq = (definition for definition in objects if definition.attributes.get("XMITQ"))
-    xmitq_names = (definition.name for definition in objects if _is_xmitq(definition))
-    return qmgr in _addressed_qmgrs(via_xmitq) or qmgr in xmitq_names
-
-
 def _qmgrs_reached_through(channels: Collection[str], objects: Sequence[Definition]) -> set[str]:
     """Return the RQMNAMEs and DESTQMGRs in one file whose messages leave by the named channels."""
     senders = [end for end in objects if end.kind == "channel" and end.name in channels]
@@ -651,20 +615,14 @@ def _qmgrs_reached_through(channels: Collection[str], objects: Sequence[Definiti
     }
 
 
-def _scripts_in(folder: PurePath, scripts: Iterable[FileReading]) -> dict[str, FileReading]:
-    return {script.source: script for script in scripts if PurePath(script.source).parent == folder}
-
-
 def _owner_by_mounts(
-    source: str, script: FileReading, mounts: Sequence[tuple[str, Mount]], items: Sequence[Item]
+    script: FileReading, mounts: Sequence[tuple[str, Mount]], items: Sequence[Item]
 ) -> Owner | None:
     """Return the queue managers that mount a script or parts of it; None if that is unclear.
 
-    Each of the `mounts` comes with the file that declares it.
-
-    `source` is the script's file, and `items` are the items of all ConfigMaps.
+    Each of the `mounts` comes with the file that declares it. `items` are those of all ConfigMaps.
     """
-    path = PurePath(os.path.normpath(source))
+    path = PurePath(os.path.normpath(script.source))
     # A Compose volume mounts the file itself, or its folder.
     qmgrs = [mount.qmgr for _, mount in mounts if mount.item in (str(path), str(path.parent))]
     # Kubernetes mounts ConfigMap items. An item is a whole file, or a range of its lines.
@@ -672,7 +630,13 @@ def _owner_by_mounts(
     for item in own_items:
         if item.lines is None:
             qmgrs += _item_users(item, mounts)
-    users_by_part = _users_by_part(script, own_items, mounts)
+    # Items without an MQSC command, such as an ini file, are left out.
+    lines = script.script.split("\n")
+    users_by_part = {
+        item.lines: _item_users(item, mounts)
+        for item in own_items
+        if item.lines and _STATEMENT.search("\n".join(lines[item.lines.start : item.lines.stop]))
+    }
     distinct = tuple(dict.fromkeys(chain(qmgrs, *users_by_part.values())))
     if len(distinct) <= 1:  # A single user runs the whole file.
         return Owner(distinct, OwnerEvidence.MOUNT) if distinct else None
@@ -680,21 +644,6 @@ def _owner_by_mounts(
         return None
     hidden = {qmgr: _unmounted_lines(qmgr, users_by_part) for qmgr in distinct}
     return Owner(distinct, OwnerEvidence.MOUNT, hidden=hidden)
-
-
-def _users_by_part(
-    script: FileReading, items: Sequence[Item], mounts: Sequence[tuple[str, Mount]]
-) -> dict[range, list[str]]:
-    """Return the queue managers that mount each ConfigMap item in a file, by its range of lines.
-
-    Items without an MQSC command, such as an ini file, are left out.
-    """
-    lines = script.script.split("\n")
-    return {
-        item.lines: _item_users(item, mounts)
-        for item in items
-        if item.lines and _STATEMENT.search("\n".join(lines[item.lines.start : item.lines.stop]))
-    }
 
 
 def _unmounted_lines(qmgr: str, users_by_part: Mapping[range, Sequence[str]]) -> set[int]:
@@ -726,22 +675,13 @@ def _is_nameless(reading: FileReading) -> bool:
     return bool(is_open and reading.script) and not reading.is_named
 
 
-def _addressed_qmgrs(objects: Iterable[Definition]) -> Iterator[str]:
-    """Yield the queue managers that objects send to, through RQMNAME or DESTQMGR."""
-    for definition in objects:
-        for keyword in ("RQMNAME", "DESTQMGR"):
-            qmgr = definition.attributes.get(keyword)
-            if qmgr:
-                yield qmgr
-
-
 def are_named_by_subject(files: Iterable[str]) -> bool:
     """Return whether MQSC files share a folder and are named by content, as 20-queues.mqsc is.
 
     Such names suggest the scripts of one queue manager, and not one script for each.
     """
     paths = [*map(PurePath, files)]
-    words = (word for path in paths for word in file_name_words(path))
+    words = chain(*map(file_name_words, paths))
     return len({path.parent for path in paths}) == 1 and all(map(_SUBJECT.fullmatch, words))
 
 
@@ -771,14 +711,14 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
     """
     type_by_name = {}
     receiver_by_cluster = {}
-    for channel in _channels_in(one):
+    for channel in definitions_of(one.states, "channel"):
         # One queue manager may have both ends of a client channel.
         if channel.subtype not in ("SVRCONN", "CLNTCONN"):
             type_by_name[channel.name] = channel.subtype
         if channel.subtype == "CLUSRCVR":
             receiver_by_cluster[channel.attributes.get("CLUSTER")] = channel.name
 
-    for channel in _channels_in(other):
+    for channel in definitions_of(other.states, "channel"):
         # The two ends of a channel have the same name and different types.
         is_opposite_end = type_by_name.get(channel.name, channel.subtype) != channel.subtype
         receiver = receiver_by_cluster.get(channel.attributes.get("CLUSTER"), channel.name)
@@ -788,22 +728,14 @@ def are_peers(one: FileReading, other: FileReading) -> bool:
     return False
 
 
-def _channels_in(reading: FileReading) -> list[Definition]:
-    return [definition for definition in file_objects(reading) if definition.kind == "channel"]
-
-
 def defined_in(reading: FileReading) -> dict[tuple[str, str], Mapping[str, str]]:
     """Return the attributes of the non-SYSTEM objects that a file DEFINEs, by kind and name."""
     # An `implied` object is only altered by the file, and a `shown` one is from DISPLAY output.
-    defined = (
-        definition
-        for definition in file_objects(reading)
-        if not (definition.kind == "qmgr" or definition.implied or definition.shown)
-    )
     return {
         (definition.kind, definition.name): definition.attributes
-        for definition in defined
-        if not definition.name.startswith("SYSTEM.")
+        for definition in file_objects(reading)
+        if not (definition.kind == "qmgr" or definition.implied or definition.shown)
+        and not definition.name.startswith("SYSTEM.")
     }
 
 

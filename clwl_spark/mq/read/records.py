@@ -5,11 +5,13 @@ frozen instances take several times as long to create and to pickle.
 """
 
 import hashlib
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.passwords import without_passwords
+from clwl_spark.rows import without_nulls
 
 Attributes = dict[str, str]
 """MQSC keyword in upper case -> value; a blank value is ''."""
@@ -234,6 +236,17 @@ Event = (
 )
 
 
+_Event = TypeVar("_Event", bound=Event)
+
+
+def of_type(events: Iterable[Event], event_type: type[_Event]) -> list[_Event]:
+    return [event for event in events if isinstance(event, event_type)]
+
+
+def has_event(events: Iterable[Event], *event_types: type[Event]) -> bool:
+    return any(isinstance(event, event_types) for event in events)
+
+
 @dataclass(slots=True)
 class Definition:
     """An object of one queue manager, after a file's commands have been applied.
@@ -338,6 +351,23 @@ class FileState:
     cluster_topics: dict[Key, str] = field(default_factory=dict)
 
 
+def all_definitions(states: Iterable[FileState]) -> list[Definition]:
+    return [definition for state in states for definition in state.objects.values()]
+
+
+def definitions_of(states: Iterable[FileState], kind: str) -> list[Definition]:
+    return [definition for definition in all_definitions(states) if definition.kind == kind]
+
+
+def with_subtype(definitions: Iterable[Definition], *subtypes: str) -> list[Definition]:
+    return [definition for definition in definitions if definition.subtype in subtypes]
+
+
+def by_name(definitions: Iterable[Definition]) -> dict[str, Definition]:
+    """Index definitions by their names. Of several with one name, the last counts."""
+    return {definition.name: definition for definition in definitions}
+
+
 @dataclass(slots=True)
 class SourcedRow:
     """A table row with its origin, before the rows of all files are merged.
@@ -359,7 +389,6 @@ class SourcedRow:
     filtered: str = ""
 
     def knows(self, column: str) -> bool:
-        """Return whether the row's source file states this column's value."""
         columns = self.known()
         return columns is None or column in columns
 
@@ -368,4 +397,4 @@ class SourcedRow:
         if self.shown is not None or not self.partial:
             return self.shown
         # A partial row without a list of its columns states those that are not null.
-        return frozenset(column for column, value in self.values.items() if value is not None)
+        return frozenset(without_nulls(self.values))

@@ -2,9 +2,6 @@
 
 Resources have nested attributes with their own names, which are converted to MQSC keywords.
 
-Events are the displayed objects, commands and markers that the other parsers also return. A
-`JsonItem` is one JSON value from a response, and its `of` is the name of the list that it was in.
-
 Source: MQ REST API, "POST /admin/action/qmgr/{qmgrName}/mqsc", and "Response body attributes" of
 queues, channels and queue managers.
 """
@@ -13,7 +10,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from clwl_spark.mq.attributes import STORED_CHANNEL_TYPES
 from clwl_spark.mq.read.captures import KINDS, find_display, requested_kind, rest_request_as_mqsc
@@ -33,11 +30,14 @@ from clwl_spark.mq.read.records import (
     UnreadableText,
     format_attributes,
     hash_of_record,
+    of_type,
 )
 from clwl_spark.mq.syntax import KEYWORDS
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.parsers import DECODER
 from clwl_spark.mq.vocabulary import RULE_TYPES
+from clwl_spark.rows import only_keys, without_keys
 
 _TYPES: Final = {
     "local": "QLOCAL",
@@ -145,7 +145,9 @@ def resource_objects(
     for path, value in _flatten(item):
         keyword = keyword_by_path.get(path)
         if keyword in _DATES:
-            attributes.update(_date_and_time(str(keyword), str(value)))
+            prefix = str(keyword)
+            date, _, time = str(value).partition("T")
+            attributes.update({f"{prefix}DATE": date, f"{prefix}TIME": time[:8].replace(":", ".")})
         elif keyword:
             attributes[keyword] = _to_mqsc_value(keyword, value)
     if kind != "channel" or attributes.get("CHLTYPE") in STORED_CHANNEL_TYPES:
@@ -167,11 +169,8 @@ def _channel_instances(
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
         attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
-        yield DisplayObject(
-            line,
-            "status",
-            {**attributes, "STATUS": str(state).upper(), "RQMNAME": str(partner).strip()},
-        )
+        attributes |= {"STATUS": str(state).upper(), "RQMNAME": str(partner).strip()}
+        yield DisplayObject(line, "status", attributes)
 
 
 def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
@@ -180,7 +179,7 @@ def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str
     `before` is the path of `item` itself, with a trailing dot, or '' at the top level.
     """
     for key, value in item.items():
-        if isinstance(value, dict) and before.count(".") < 1:
+        if isinstance(value, dict) and not before:
             yield from _flatten(value, f"{before}{key}.")
         else:
             yield before + key, value
@@ -189,7 +188,7 @@ def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str
 def _to_mqsc_value(keyword: str, value: object) -> str:
     """Convert a REST value to the form that DISPLAY prints."""
     if isinstance(value, list):
-        return ",".join(_format_address(part) for part in value)
+        return ",".join(map(_format_address, value))
     text = str(value).strip()
     if isinstance(value, bool):
         text = text.lower()
@@ -205,12 +204,6 @@ def _format_address(part: object) -> str:
     host = str(part.get("host", ""))
     port = part.get("port")
     return host if port is None else f"{host}({port})"
-
-
-def _date_and_time(prefix: str, value: str) -> Attributes:
-    """Convert 2026-01-02T03:04:05.000Z to MQSC attributes, such as ALTDATE and ALTTIME."""
-    date, _, time = value.partition("T")
-    return {f"{prefix}DATE": date, f"{prefix}TIME": time[:8].replace(":", ".")}
 
 
 _ITEM_LISTS: Final = frozenset({"commandResponse", *RESOURCES})
@@ -257,12 +250,8 @@ def split_json_items(text: str) -> list[JsonItem]:
     items, broken_at = _decode_until_broken(text)
     if broken_at == len(text):
         return items
-    starts = [
-        broken_at,
-        *(match.start() for match in DOCUMENT_START.finditer(text, broken_at + 1)),
-        len(text),
-    ]
-    for start, stop in pairwise(starts):
+    starts = [match.start() for match in DOCUMENT_START.finditer(text, broken_at + 1)]
+    for start, stop in pairwise([broken_at, *starts, len(text)]):
         part = text[start:stop]
         part_items, at = _decode_until_broken(part)
         if at < len(part):
@@ -287,8 +276,7 @@ def _decode_until_broken(text: str) -> tuple[list[JsonItem], int]:
 
 def _skip_separators(text: str, at: int) -> int:
     """Return the offset of the next JSON value, after any blanks and commas."""
-    blank = _BLANK.match(text, at)
-    return blank.end() if blank else at
+    return cast("re.Match[str]", _BLANK.match(text, at)).end()  # It matches any text.
 
 
 def document_items(text: str, at: int, end: int, document: object) -> Iterator[JsonItem]:
@@ -307,9 +295,7 @@ def document_items(text: str, at: int, end: int, document: object) -> Iterator[J
     # A wrapper that names its queue manager and command, as those of `clwl collect` do, gives an
     # item for these before its contents.
     if isinstance(document.get("qmgr"), str):
-        yield JsonItem(
-            at, "", {key: document[key] for key in ("qmgr", "command") if key in document}
-        )
+        yield JsonItem(at, "", only_keys(document, ("qmgr", "command")))
     for key, start, stop, value in _object_fields(text, text.index("{", at) + 1, end):
         if key in _ITEM_LISTS and isinstance(value, list):
             yield from _list_items(text, start + 1, key)
@@ -449,9 +435,8 @@ def read_rest_json(text: str) -> list[Event] | None:
     events = [event for item in items for event in _item_events(item, lines.at(item.offset))]
     # A list such as "commandResponse" proves that this is MQ's JSON. Without one, at least one item
     # must have been understood.
-    if any(item.of for item in items):
-        return events
-    return events if any(not isinstance(event, UnreadableText) for event in events) else None
+    is_understood = len(of_type(events, UnreadableText)) < len(events)
+    return events if is_understood or any(item.of for item in items) else None
 
 
 def read_embedded_response(lines: Sequence[str], index: int) -> tuple[list[Event], int] | None:
@@ -548,11 +533,12 @@ def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event
         # Mark everything as not captured, so that a missing object is not taken to be absent.
         yield from (RefusedDisplay(line, table) for table in _UNKNOWN_IN_A_GAP)
         yield from (Captured(line, subject, whole=False) for subject in KINDS)
-    # The first part of `find_display`'s result is the object type, which was not captured.
-    elif FAILED in record and (display := find_display(command)):
-        yield Captured(line, display[0], whole=False)
-    elif find_display(command) is not None:
-        yield ScriptCommand(line, command, "DISPLAY")
+    elif display := find_display(command):
+        object_type, _, _ = display
+        if FAILED in record:
+            yield Captured(line, object_type, whole=False)
+        else:
+            yield ScriptCommand(line, command, "DISPLAY")
 
 
 def _read_code(item: Mapping[str, object], key: str) -> int:
@@ -619,9 +605,8 @@ def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
         str(key).upper(): ",".join(str(part).strip() for part in value)
         if isinstance(value, list)
         else ("" if value is None else str(value).strip())
-        for key, value in parameters.items()
         # These two keys are not MQSC attributes. The callers read them separately.
-        if key not in ("objects", "qmgr")
+        for key, value in without_keys(parameters, ("objects", "qmgr")).items()
     }
 
 
@@ -640,7 +625,7 @@ def _kind_from_keys(attributes: Attributes) -> str | None:
     # Some objects that give no row also have a CHANNEL or a QUEUE, so rule those out first.
     if not _OTHER_KEYS.isdisjoint(attributes):
         return ""
-    name_keyword = next((key for key in _KIND_ORDER if key in attributes), None)
+    name_keyword = next(iter(among(_KIND_ORDER, attributes)), None)
     if name_keyword is None:
         return None
     # A definition and a status have the same name attribute. Only a status has, say, STATUS.

@@ -2,10 +2,6 @@
 
 A definition gets the observer '*'. A displayed cluster object gets the queue manager that shows it.
 
-A definition is `shown` if it comes from DISPLAY output, and `implied` if MQ creates the object and
-the file only alters it. `is_change` marks a script's ALTER QMGR. All three state only some of the
-object's attributes, so an omitted one is unknown and not the default.
-
 Source: CONTRACT, 1-5 and 7.
 """
 
@@ -32,6 +28,7 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     StatementError,
 )
+from clwl_spark.rows import without_nulls
 
 EVERYONE: Final = "*"
 """Observer of definitions: what the full repositories see."""
@@ -171,14 +168,12 @@ BuiltRows = Iterator[tuple[str, dict[str, object]]]
 
 
 def _qmgr_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield the table name and row for a queue manager's own attributes (ALTER QMGR)."""
     table = "queue_managers"
     keys = {"observer": EVERYONE, "qmgr": context.qmgr}
     yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
 
 
 def _queue_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a queue definition's table rows: one per cluster, or one if it is not clustered."""
     table = "queues"
     clusters = definition_clusters(definition, context)
     queue = values.check_name(table, "queue", definition.name)
@@ -197,11 +192,14 @@ def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
     A CLUSRCVR or CLUSSDR that is in no cluster gives no row.
     """
     if definition.subtype in MESSAGE_CHANNEL_TYPES:
-        yield _message_channel_row(definition, context)
+        table = "message_channels"
+        channel = values.check_name(table, "channel", definition.name)
+        keys = {"qmgr": context.qmgr, "channel": channel, "chltype": definition.subtype}
+        yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
         return
-    table = TABLE_OF.get(("channel", definition.subtype))
+    table = TABLE_OF.get(("channel", definition.subtype), "")
     # Channels of other types, such as SVRCONN, have no table of their own.
-    if table is None:
+    if not table:
         return
     for cluster in definition_clusters(definition, context):
         if not cluster:
@@ -218,18 +216,7 @@ def _channel_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
         yield table, row
 
 
-def _message_channel_row(
-    definition: Definition, context: QmgrContext
-) -> tuple[str, dict[str, object]]:
-    """Return the table name and row for a sender, server, receiver or requester channel."""
-    table = "message_channels"
-    channel = values.check_name(table, "channel", definition.name)
-    keys = {"qmgr": context.qmgr, "channel": channel, "chltype": definition.subtype}
-    return table, {**keys, **values.convert_attributes(table, definition.attributes)}
-
-
 def _topic_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield a topic definition's table rows: one per cluster, or one if it is not clustered."""
     table = "topics"
     topic = values.check_name(table, "topic", definition.name)
     for cluster in definition_clusters(definition, context):
@@ -275,7 +262,6 @@ def _whole_topic_string(subscription: Definition, topicstr: object, context: Qmg
 
 
 def _listener_rows(definition: Definition, context: QmgrContext) -> BuiltRows:
-    """Yield the table name and row for an MQ listener's definition."""
     table = "listeners"
     keys = {"qmgr": context.qmgr, "listener": values.check_name(table, "listener", definition.name)}
     yield table, {**keys, **values.convert_attributes(table, definition.attributes)}
@@ -310,7 +296,11 @@ def with_current_qmids(views: Sequence[DisplayObject]) -> Iterator[DisplayObject
     current one. An old record is dropped if the current queue manager has the same object. The
     records that remain also list the older QMIDs.
     """
-    recreated = _recreated_qmgrs(views)
+    qmids: dict[str, set[str]] = defaultdict(set)
+    for view in views:
+        if view.attributes.get("QMID"):
+            qmids[view.attributes.get("CLUSQMGR", "")].add(view.attributes["QMID"])
+    recreated = {name: sorted(ids) for name, ids in qmids.items() if name and len(ids) > 1}
     if not recreated:
         yield from views
         return
@@ -328,15 +318,6 @@ def with_current_qmids(views: Sequence[DisplayObject]) -> Iterator[DisplayObject
             yield replace(displayed, attributes=displayed.attributes | resolved)
 
 
-def _recreated_qmgrs(views: Sequence[DisplayObject]) -> dict[str, list[str]]:
-    """Return the sorted QMIDs of each queue manager that is displayed with more than one."""
-    qmids: dict[str, set[str]] = defaultdict(set)
-    for displayed in views:
-        if displayed.attributes.get("QMID"):
-            qmids[displayed.attributes.get("CLUSQMGR", "")].add(displayed.attributes["QMID"])
-    return {name: sorted(ids) for name, ids in qmids.items() if name and len(ids) > 1}
-
-
 def _object_identity(displayed: DisplayObject) -> tuple[str | None, ...]:
     """Return a displayed cluster object's names, which stay the same when its QMID changes."""
     return tuple(
@@ -350,9 +331,15 @@ def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[So
     Most give one row, but a DISPLAY CLUSQMGR record gives up to three. Raise `StatementError` if
     the object cannot be used.
     """
+    build = _VIEW_BUILDERS.get(displayed.kind)
+    if build is None:
+        raise StatementError(
+            f"the displayed cluster object on {displayed.attributes['CLUSQMGR']} is neither a "
+            "queue nor a topic"
+        )
     # A cluster object's time is its CLUSDATE and CLUSTIME, or else its ALTDATE and ALTTIME.
     altered_at = values.alteration_time(displayed.attributes, "CLUS", "ALT")
-    for table, row in _VIEW_BUILDERS[displayed.kind](displayed.attributes, observer):
+    for table, row in build(displayed.attributes, observer):
         stamp = "" if table in _STATUS_TABLES else altered_at
         columns = _displayed_columns(table, row, displayed.attributes)
         # Only another queue manager's cluster objects are marked as coming from a filtered DISPLAY.
@@ -365,14 +352,13 @@ def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[So
 def _displayed_columns(
     table: str, row: Mapping[str, object], attributes: Attributes
 ) -> frozenset[str]:
-    """Return the columns of a row that the DISPLAY output states."""
     # The cluster, the older QMIDs and the identifying columns (`values.NAMES`) are always known.
     columns = {"cluster", "other_qmids"} | values.NAMES | values.stated_columns(table, attributes)
     if row.get("qtype") is None:
         columns.discard("qtype")
     # In these tables, a null means unknown even if its keyword was displayed.
     if table in _STATUS_TABLES or table == "queue_managers":
-        columns -= {column for column, value in row.items() if value is None}
+        columns &= without_nulls(row).keys()
     # DISPLAY QCLUSTER does not show RNAME, but `_cluster_queue_rows` may have derived it.
     elif row.get("rname") is not None:
         columns.add("rname")
@@ -406,16 +392,8 @@ def _clusqmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
     # Another member's record shows the status of the observer's CLUSSDR to that member.
     is_other_member = attributes.get("DEFTYPE") != "CLUSRCVR" and qmgr != observer
     if is_other_member and status["status"]:
-        yield (
-            "channel_status",
-            {
-                "qmgr": observer,
-                "channel": keys["channel"],
-                "chltype": "CLUSSDR",
-                "remote_qmgr": qmgr,
-                **status,
-            },
-        )
+        sender = {"qmgr": observer, "channel": keys["channel"], "chltype": "CLUSSDR"}
+        yield "channel_status", {**sender, "remote_qmgr": qmgr, **status}
 
 
 def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
@@ -447,20 +425,16 @@ def _channel_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
     if attributes["CHLTYPE"] in RECEIVING:
         row["xmitq"] = None
         row["backlog"] = None
-    yield (
-        table,
-        {
-            "qmgr": observer,
-            "channel": values.check_name(table, "channel", channel),
-            "chltype": attributes["CHLTYPE"],
-            "remote_qmgr": attributes.get("RQMNAME", ""),
-            **row,
-        },
-    )
+    keys = {
+        "qmgr": observer,
+        "channel": values.check_name(table, "channel", channel),
+        "chltype": attributes["CHLTYPE"],
+        "remote_qmgr": attributes.get("RQMNAME", ""),
+    }
+    yield table, {**keys, **row}
 
 
 def _listener_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a DISPLAY LSSTATUS record."""
     table = "listeners"
     name = values.check_name(table, "listener", attributes.get("LISTENER", ""))
     row = values.convert_attributes(table, attributes)
@@ -471,7 +445,6 @@ def _listener_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _cluster_queue_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a cluster queue instance from DISPLAY QCLUSTER."""
     table = "queues"
     # The queue's real type is in CLUSQT. TYPE(QCLUSTER) does not reveal it, and gives ''.
     qtype = attributes.get("CLUSQT") or attributes.get("TYPE", "").replace("QCLUSTER", "")
@@ -485,21 +458,11 @@ def _cluster_queue_rows(attributes: Attributes, observer: str) -> BuiltRows:
         # DISPLAY QCLUSTER does not show RNAME. Use the queue's own name, because a blank RNAME
         # would turn the queue into a queue manager alias.
         row["rname"] = queue
-    yield (
-        table,
-        {
-            "observer": observer,
-            "qmgr": values.check_name(table, "qmgr", attributes["CLUSQMGR"]),
-            "queue": queue,
-            "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
-            "qtype": values.to_column_value(table, "qtype", qtype),
-            **row,
-        },
-    )
+    keys = _cluster_object_keys(table, "queue", attributes, observer)
+    yield table, {**keys, "qtype": values.to_column_value(table, "qtype", qtype), **row}
 
 
 def _queue_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a queue's displayed status, such as its depth."""
     table = "queue_status"
     name = attributes.get("QUEUE") or attributes.get("QSTATUS", "")
     keys = {"qmgr": observer, "queue": values.check_name(table, "queue", name)}
@@ -525,26 +488,20 @@ def _application_status_rows(attributes: Attributes, observer: str) -> BuiltRows
 
 
 def _cluster_topic_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a cluster topic from DISPLAY TCLUSTER."""
-    table = "topics"
-    yield (
-        table,
-        {
-            "observer": observer,
-            "qmgr": values.check_name(table, "qmgr", attributes["CLUSQMGR"]),
-            "topic": values.check_name(table, "topic", attributes.get("TOPIC", "")),
-            "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
-            **values.convert_attributes(table, attributes),
-        },
-    )
+    keys = _cluster_object_keys("topics", "topic", attributes, observer)
+    yield "topics", {**keys, **values.convert_attributes("topics", attributes)}
 
 
-def _reject_cluster_object(attributes: Attributes, _observer: str) -> BuiltRows:
-    """Reject a displayed object that has a CLUSQMGR but is neither a queue nor a topic."""
-    reason = (
-        f"the displayed cluster object on {attributes['CLUSQMGR']} is neither a queue nor a topic"
-    )
-    raise StatementError(reason)
+def _cluster_object_keys(
+    table: str, name_column: str, attributes: Attributes, observer: str
+) -> dict[str, str]:
+    name = attributes.get(name_column.upper(), "")
+    return {
+        "observer": observer,
+        "qmgr": values.check_name(table, "qmgr", attributes["CLUSQMGR"]),
+        name_column: values.check_name(table, name_column, name),
+        "cluster": values.check_name(table, "cluster", attributes.get("CLUSTER", "")),
+    }
 
 
 _VIEW_BUILDERS: Final = {
@@ -552,13 +509,7 @@ _VIEW_BUILDERS: Final = {
     "status": _channel_status_rows,
     "queue": _cluster_queue_rows,
     "lsstatus": _listener_status_rows,
-    "listener": _reject_cluster_object,
     "qstatus": _queue_status_rows,
     "apstatus": _application_status_rows,
     "topic": _cluster_topic_rows,
-    "qmgr": _reject_cluster_object,
-    "channel": _reject_cluster_object,
-    "namelist": _reject_cluster_object,
-    "sub": _reject_cluster_object,
-    "": _reject_cluster_object,
 }

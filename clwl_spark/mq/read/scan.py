@@ -14,14 +14,16 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import dropwhile
 from typing import Final, NamedTuple
 
 import yaml
 
 from clwl_spark.mq.passwords import MASK, ends_in_secret
 from clwl_spark.mq.read import display
-from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, KINDS, SCRIPT, dump_capture
+from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, KINDS, SCRIPT
 from clwl_spark.mq.read.display import AMQ_KINDS, read_amq_objects
+from clwl_spark.mq.read.dumps import has_filter
 from clwl_spark.mq.read.keywords import ENDS, MQ_SYNTAX, OTHER_VERBS, VERBS
 from clwl_spark.mq.read.mqsc import (
     is_mqsc_command,
@@ -42,11 +44,13 @@ from clwl_spark.mq.read.records import (
     SessionStart,
     SkippedOutput,
     UnreadableText,
+    of_type,
 )
 from clwl_spark.mq.read.rest import ERROR_LOG, read_embedded_response, read_rest_json
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import clean
 from clwl_spark.mq.text.encoding import detect_compression, is_binary
+from clwl_spark.mq.text.lists import other_than
 
 _WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
 _CALL: Final = re.compile(
@@ -122,14 +126,10 @@ def piped_scripts(lines: Sequence[str], index: int) -> tuple[list[tuple[str, str
         is_single_line = at == index and not line.rstrip().endswith(("\\", "|"))
         if "runmqsc" in line or is_single_line:
             with suppress(ValueError):  # A quote is still open, so read on.
-                return _runmqsc_pipelines(_shell_tokens(text)), at + 1
+                lexer = shlex.shlex(text, posix=True, punctuation_chars=True)
+                lexer.whitespace_split = True
+                return _runmqsc_pipelines(list(lexer)), at + 1
     return [], index + 1
-
-
-def _shell_tokens(command: str) -> list[str]:
-    lexer = shlex.shlex(command, posix=True, punctuation_chars=True)
-    lexer.whitespace_split = True
-    return list(lexer)
 
 
 def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
@@ -180,18 +180,13 @@ def _input_and_command(stages: Sequence[list[str]]) -> tuple[str, list[str]]:
 
 def _echo_output(tokens: Sequence[str]) -> str:
     """Return the output of an echo or printf command; '' if it is neither, or not understood."""
-    command_index = next(
-        (position for position, word in enumerate(tokens) if word in ("echo", "printf")),
-        len(tokens),
-    )
-    arguments = [
-        token for token in tokens[command_index + 1 :] if not re.fullmatch("-[neE]+", token)
-    ]
+    command = list(dropwhile(lambda word: word not in ("echo", "printf"), tokens))
+    arguments = [word for word in command[1:] if not re.fullmatch("-[neE]+", word)]
     # With a redirection or a subshell, it is not known what reaches the pipe.
     if not arguments or not {">", ">>", ")", "("}.isdisjoint(arguments):
         return ""
     # The only format that is understood prints each argument on its own line.
-    if tokens[command_index] == "printf" and len(arguments) > 1:
+    if command[0] == "printf" and len(arguments) > 1:
         return "\n".join(arguments[1:]) if arguments[0] == r"%s\n" else ""
     return " ".join(arguments).replace("\\n", "\n")
 
@@ -413,7 +408,14 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
         match = _LINE.match(lines[index])
         # The name of the pattern's group that matched says what kind of line this is.
         kind = (match.lastgroup or "") if match else ""
-        events, next_index = _read_line(lines, index, match, kind)
+        if match:  # Blank lines and comments have no reader, and are skipped.
+            events, next_index = _READERS.get(kind, _skip_line)(lines, index, match)
+        else:
+            events, next_index = (
+                read_embedded_response(lines, index)
+                or _read_log_entry(lines, index)
+                or _read_unknown(lines, index)
+            )
         if kind == "comment":
             notes.update(parse_comment_attributes(lines[index]))
         elif kind != "blank":
@@ -422,21 +424,6 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
             notes = {}
         index = next_index
         yield from events
-
-
-def _read_line(lines: Lines, index: int, match: Match | None, kind: str) -> ScanResult:
-    """Parse the MQSC command or output that starts on a line; also return the next line's index.
-
-    `kind` is the name of the group of `_LINE` that matched. Blank lines and comments have no
-    reader, and are skipped.
-    """
-    if match is None:
-        return (
-            read_embedded_response(lines, index)
-            or _read_log_entry(lines, index)
-            or _read_unknown(lines, index)
-        )
-    return _READERS.get(kind, _skip_line)(lines, index, match)
 
 
 def _read_unknown(lines: Lines, index: int) -> ScanResult:
@@ -470,11 +457,8 @@ def _read_piped(lines: Lines, index: int) -> ScanResult | None:
         if re.match(r"\s*AMQ\d{4}E", next_line):
             events.append(CommandFailure(end + 1, next_line.strip()))
         events.append(SessionEnd(end))
-    return (events, end) if any(map(_has_changing_verb, events)) else None
-
-
-def _has_changing_verb(event: Event) -> bool:
-    return isinstance(event, ScriptCommand) and event.verb in _CHANGING_VERBS
+    verbs = {script.verb for script in of_type(events, ScriptCommand)}
+    return (events, end) if verbs & _CHANGING_VERBS else None
 
 
 def _read_log_entry(lines: Lines, index: int) -> ScanResult | None:
@@ -503,22 +487,14 @@ def _read_other_line(lines: Lines, index: int) -> list[Event]:
     # Below the copyright line, runmqsc names the queue manager in the user's language.
     before = lines[max(0, index - 2) : index]
     if "MQSC" in line and _LOCAL_SESSION.match(line) and any(map(_BANNER.search, before)):
-        return _translated_session_start(line, index + 1)
+        # In "MQSC für QM7 wird gestartet.", it is the last word with a capital letter or a digit.
+        words = other_than(line.split(), "MQSC")
+        names = [word.rstrip(".") for word in words if re.search(r"[A-Z0-9]", word)]
+        return [SessionStart(index + 1, names[-1], "session")] if names else []
     return [OtherLine(index + 1, line)]
 
 
-def _translated_session_start(line: str, number: int) -> list[Event]:
-    """Read runmqsc's opening line in another language, such as "MQSC für QM7 wird gestartet.".
-
-    The queue manager is the last word, other than MQSC, with a capital letter or a digit.
-    """
-    words = [word.rstrip(".") for word in line.split() if word != "MQSC"]
-    names = [word for word in words if re.search(r"[A-Z0-9]", word)]
-    return [SessionStart(number, names[-1], "session")] if names else []
-
-
 def _skip_line(_lines: Lines, index: int, _match: Match) -> ScanResult:
-    """Ignore a line of an MQSC file: return no parsed items, and the next line's index."""
     return [], index + 1
 
 
@@ -531,7 +507,7 @@ def _read_session_start(_lines: Lines, index: int, match: Match) -> ScanResult:
 
 def _read_dump_command(_lines: Lines, index: int, match: Match) -> ScanResult:
     """Read the dmpmqcfg command in a dump's header, which shows whether the dump is complete."""
-    return [dump_capture(index + 1, match["issued"])], index + 1
+    return [Captured(index + 1, DUMP, whole=not has_filter(match["issued"]))], index + 1
 
 
 def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
@@ -554,7 +530,6 @@ def _read_captures(_lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_session_end(_lines: Lines, index: int, _match: Match) -> ScanResult:
-    """Return an end-of-session marker for runmqsc's closing line, and the next line's index."""
     return [SessionEnd(index + 1)], index + 1
 
 
@@ -630,12 +605,8 @@ def _read_amq_message(lines: Lines, index: int, match: Match) -> ScanResult:
         return [CommandFailure(index + 1, line.strip())], index + 1
     # If attributes of an unsupported kind followed, report them as skipped under this heading.
     heading = line.partition(":")[2].strip().rstrip(".")
-    skipped: list[Event] = (
-        [SkippedOutput(index + 1, f"'{heading}'")]
-        if end > index + 1 and code not in AMQ_KINDS
-        else []
-    )
-    return skipped, max(end, index + 1)
+    has_skipped = end > index + 1 and code not in AMQ_KINDS
+    return ([SkippedOutput(index + 1, f"'{heading}'")] if has_skipped else []), max(end, index + 1)
 
 
 def _read_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:

@@ -1,16 +1,12 @@
 """Group a file's statements by queue manager, and reject stray lines that were meant as MQSC.
 
-Events are the commands, displayed objects and markers that `scan` finds in a file. An `OtherLine`
-is a line that is neither MQSC nor MQ's output. A `QmgrHint` is a shell command or prompt that names
-a queue manager. A command's `number` is the one that runmqsc echoed before it, and is 0 if the
-command is not an echo.
-
 Source: CONTRACT, 1, 6 and 8.
 """
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Final, TypeGuard
 
 from clwl_spark.errors import IngestError
@@ -41,7 +37,9 @@ from clwl_spark.mq.read.records import (
     StatementError,
     UnreadableText,
     format_attributes,
+    has_event,
     hash_of_record,
+    of_type,
 )
 from clwl_spark.mq.read.scan import opens_session
 from clwl_spark.mq.read.values import USED
@@ -77,13 +75,19 @@ def assign_qmgrs(sections: Sequence[Section], source: str, observer: str | None)
     names = _section_names(sections, observer)
     current_qmgr = next(filter(None, names), "") or observer or _qmgr_from_output(sections)
     if not current_qmgr:
-        _fail_if_qmgr_needed(sections, source)
+        if any(map(_may_give_rows, sections)):
+            raise IngestError(
+                f"{source}: the file does not name its queue manager. Specify it with --observer, "
+                "or add the output of DISPLAY QMGR. If each file or folder is named after its "
+                "queue manager, use --observer '{stem}' or --observer '{folder}'"
+            )
         return []
     assigned: list[Section] = []
     for section, name in zip(sections, names, strict=True):
         current_qmgr = name or current_qmgr
-        assigned.append(replace(section, qmgr=current_qmgr))
-    return list(filter(_has_content, assigned))
+        if has_event(section.events, ScriptCommand, DisplayObject, RefusedDisplay, Captured):
+            assigned.append(replace(section, qmgr=current_qmgr))
+    return assigned
 
 
 def _section_names(sections: Sequence[Section], observer: str | None) -> list[str]:
@@ -107,25 +111,6 @@ def _opens_several_qmgrs(sections: Sequence[Section]) -> bool:
     """Return whether a transcript shows runmqsc being ended and run on another queue manager."""
     hints = {section.hint for section in sections} - {""}
     return len(hints) > 1 and any(section.follows_end for section in sections)
-
-
-def _has_content(section: Section) -> bool:
-    """Return whether part of a file has an MQSC command, or the output or result of a DISPLAY."""
-    return any(
-        isinstance(event, ScriptCommand | DisplayObject | RefusedDisplay | Captured)
-        for event in section.events
-    )
-
-
-def _fail_if_qmgr_needed(sections: Iterable[Section], source: str) -> None:
-    """Raise `IngestError` if a file that names no queue manager has MQ objects to store."""
-    if any(map(_may_give_rows, sections)):
-        message = (
-            f"{source}: the file does not name its queue manager. Specify it with --observer, "
-            "or add the output of DISPLAY QMGR. If each file or folder is named after its queue "
-            "manager, use --observer '{stem}' or --observer '{folder}'"
-        )
-        raise IngestError(message)
 
 
 def _may_give_rows(section: Section) -> bool:
@@ -161,10 +146,8 @@ def _qmgr_from_clusrcvr(events: Iterable[Event]) -> str:
     """Return the queue manager that ran DISPLAY CLUSQMGR: the one with DEFTYPE(CLUSRCVR), or ''."""
     names = {
         event.attributes.get("CLUSQMGR", "")
-        for event in events
-        if isinstance(event, DisplayObject)
-        and event.kind == "clusqmgr"
-        and event.attributes.get("DEFTYPE") == "CLUSRCVR"
+        for event in of_type(events, DisplayObject)
+        if event.kind == "clusqmgr" and event.attributes.get("DEFTYPE") == "CLUSRCVR"
     }
     return names.pop() if len(names) == 1 else ""
 
@@ -174,12 +157,10 @@ def _qmgr_from_output(sections: Iterable[Section]) -> str:
 
     By custom, the prefix is the queue manager's name. Return '' unless there is exactly one.
     """
-    events = [event for section in sections for event in section.events]
+    events = chain.from_iterable(section.events for section in sections)
     displayed_names: set[str] = set()
     command_prefixes: set[str] = set()
-    for event in events:
-        if not isinstance(event, DisplayObject):
-            continue
+    for event in of_type(events, DisplayObject):
         command_prefixes.add(event.system)
         # DISPLAY PUBSUB also names parents and children. TYPE(LOCAL) is the queue manager itself.
         if event.kind == "qmstatus" or event.attributes.get("TYPE") == "LOCAL":
@@ -218,7 +199,7 @@ def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
     Shell lines, YAML and prose are ignored. However, a file with no MQ content at all gives one
     reject, for the line that looks most like MQSC.
     """
-    other_lines = [event for event in events if isinstance(event, OtherLine)]
+    other_lines = of_type(events, OtherLine)
     if not any(map(_is_mq_content, events)):
         most_like_mqsc = [
             event for event in other_lines if _stray_line_reason(event.text)
@@ -232,8 +213,11 @@ def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
             else Reject(source, event.line, hash_of_record(event.text), reason)
             for event in most_like_mqsc[:1]
         ]
-    reasons = ((event, _stray_line_reason(event.text)) for event in other_lines)
-    return [_line_reject(source, event, reason) for event, reason in reasons if reason]
+    return [
+        _line_reject(source, event, reason)
+        for event in other_lines
+        if (reason := _stray_line_reason(event.text))
+    ]
 
 
 def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:
@@ -273,7 +257,6 @@ def _unexplained_lines(events: Sequence[Event]) -> Iterator[OtherLine | QmgrHint
 
 
 def _is_echo(event: Event) -> TypeGuard[ScriptCommand]:
-    """Return whether an event is runmqsc's echo of a command, which it numbers."""
     return isinstance(event, ScriptCommand) and bool(event.number)
 
 
@@ -335,20 +318,18 @@ def _stray_line_reason(line: str) -> str:
 
 
 def _line_reject(source: str, event: OtherLine | QmgrHint | ScriptCommand, reason: str) -> Reject:
-    """Build the record of a rejected line of an MQSC file: its location, text and the reason."""
     return Reject(source, event.line, event.text.strip()[:MAX_REJECT_TEXT], reason)
 
 
 def reject_unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
     """Return rejects for commands whose object type MQ does not have."""
     rejects: list[Reject] = []
-    for event in events:
-        if isinstance(event, ScriptCommand):
-            try:
-                # The call is made only for its error, which it raises for an unknown object type.
-                changes_definitions(event.text)
-            except StatementError as error:
-                rejects.append(_line_reject(source, event, str(error)))
+    for script in of_type(events, ScriptCommand):
+        try:
+            # The call is made only for its error, which it raises for an unknown object type.
+            changes_definitions(script.text)
+        except StatementError as error:
+            rejects.append(_line_reject(source, script, str(error)))
     return rejects
 
 
@@ -366,17 +347,24 @@ def read_sections(
     """
     unreadable = [
         Reject(source, event.line, event.text[:MAX_REJECT_TEXT], event.reason)
-        for event in events
-        if isinstance(event, UnreadableText)
+        for event in of_type(events, UnreadableText)
     ]
     # Commands that were only typed or quoted in a transcript are dropped, as are those after END.
-    sections, rejects = _without_prose(_split_into_sections(events), source)
+    sections, rejects = _without_prose(events, source)
     sections, after_end = _cut_after_end(sections)
     assigned = assign_qmgrs(sections, source, observer)
     # Commands in assigned sections are checked later, when they are applied.
     bad_types = [] if assigned else reject_unknown_types(events, source)
     if after_end:
-        rejects.append(_after_end_reject(after_end, source))
+        reason = (
+            f"{len(after_end):,} command(s) or object(s) after END were ignored; remove the END to "
+            "include them"
+        )
+        first = after_end[0]
+        text = (
+            first.text if isinstance(first, ScriptCommand) else format_attributes(first.attributes)
+        )
+        rejects.append(Reject(source, first.line, text[:MAX_REJECT_TEXT], reason))
     # A file without any section needs no further rejects if it already has one. Otherwise report
     # the MQSC that was not picked up, once per line.
     if assigned or not rejects:
@@ -387,17 +375,6 @@ def read_sections(
     return assigned, [*unreadable, *rejects, *bad_types]
 
 
-def _after_end_reject(ignored: Sequence[ScriptCommand | DisplayObject], source: str) -> Reject:
-    """Build one reject for everything that follows an END, at the first ignored line."""
-    reason = (
-        f"{len(ignored):,} command(s) or object(s) after END were ignored; remove the END to "
-        "include them"
-    )
-    first = ignored[0]
-    text = first.text if isinstance(first, ScriptCommand) else format_attributes(first.attributes)
-    return Reject(source, first.line, text[:MAX_REJECT_TEXT], reason)
-
-
 def _is_end(command: ScriptCommand) -> bool:
     return command.verb.rstrip(";") in ENDS
 
@@ -405,15 +382,6 @@ def _is_end(command: ScriptCommand) -> bool:
 def _restarts_runmqsc(section: Section) -> bool:
     """Return whether a section is a new run of runmqsc, which cancels an earlier END."""
     return section.follows_end or section.origin in RUNS
-
-
-def _split_into_sections(events: Iterable[Event]) -> list[Section]:
-    """Split parsed MQSC and output at runmqsc session boundaries and changes of queue manager."""
-    splitter = _Splitter()
-    for event in events:
-        splitter.add(event)
-    splitter.close_section()
-    return [section for section in splitter.sections if section.events]
 
 
 class _Splitter:
@@ -428,7 +396,12 @@ class _Splitter:
 
     def add(self, event: Event) -> None:
         """Add the file's next event to the current section, or to a new one if it starts one."""
-        self._open_section_if_new(event)
+        section = _section_after_end(self.current, event) if self.is_ended else None
+        section = section or _section_started_by(self.current, event, self.last_echo_number)
+        if section:
+            self.close_section()
+            self.current = section
+            self.is_ended = self.is_ended and not _restarts_runmqsc(section)
         self.events.append(event)
         # Echo numbers and a typed END are tracked, because they show where the next session starts.
         if isinstance(event, ScriptCommand):
@@ -444,15 +417,6 @@ class _Splitter:
         self.sections.append(replace(self.current, events=tuple(self.events)))
         self.events = []
         self.last_echo_number = 0
-
-    def _open_section_if_new(self, event: Event) -> None:
-        """Close the current section if `event` begins another session or queue manager."""
-        section = _section_after_end(self.current, event) if self.is_ended else None
-        section = section or _section_started_by(self.current, event, self.last_echo_number)
-        if section:
-            self.close_section()
-            self.current = section
-            self.is_ended = self.is_ended and not _restarts_runmqsc(section)
 
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
@@ -478,23 +442,15 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
         # Echoed commands are numbered from 1, so a number that does not rise means a new session.
         return Section("", "", ()) if 0 < event.number <= number else None
     if isinstance(event, DisplayObject):
-        return _section_of_other_qmgr(current, event)
+        name = event.attributes.get("QMNAME", current.qmgr)
+        is_other = event.kind == "qmgr" and current.qmgr not in ("", name)
+        return Section(name, "shown", ()) if is_other else None
     # Inside a run of runmqsc, hints are ignored, and only the run's end starts a new section.
     if current.origin in RUNS:
         return Section("", "", ()) if _ends_run(current, event) else None
     if isinstance(event, QmgrHint) and event.qmgr != current.hint:
         return Section("", "", (), hint=event.qmgr)
     return None
-
-
-def _section_of_other_qmgr(current: Section, displayed: DisplayObject) -> Section | None:
-    """Start a new transcript section if DISPLAY QMGR shows another queue manager; else None."""
-    name = (
-        displayed.attributes.get("QMNAME", current.qmgr)
-        if displayed.kind == "qmgr"
-        else current.qmgr
-    )
-    return Section(name, "shown", ()) if current.qmgr and name != current.qmgr else None
 
 
 def _ends_run(run: Section, event: Event) -> bool:
@@ -504,32 +460,33 @@ def _ends_run(run: Section, event: Event) -> bool:
     return isinstance(event, SessionEnd)
 
 
-def _without_prose(sections: list[Section], source: str) -> tuple[list[Section], list[Reject]]:
+def _without_prose(events: Sequence[Event], source: str) -> tuple[list[Section], list[Reject]]:
     """Return the sections with only the commands that runmqsc ran, and rejects for stray MQSC.
 
     A transcript of a terminal can show a command twice: as it was typed, and as runmqsc echoed it.
     Only the echo counts. The rejects are for MQSC that is misspelt or outside any session.
     """
-    events = [event for section in sections for event in section.events]
+    splitter = _Splitter()
+    for event in events:
+        splitter.add(event)
+    splitter.close_section()
+    sections = [section for section in splitter.sections if section.events]
     has_echoes = any(map(_is_echo, events))
-    if not (has_echoes or _is_transcript(sections, events)):
+    has_runs = any(section.origin in RUNS for section in sections)
+    if not (has_echoes or has_runs or has_event(events, DisplayObject)):  # It is a plain script.
         return sections, reject_unknown_lines(events, source)
     cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
         # runmqsc echoes each typed command, so the typed copy is dropped.
         unechoed = _typed_commands(section) if has_echoes else []
-        cleaned.append(replace(section, events=_without_lines_of(section.events, unechoed)))
+        dropped = {script.line for script in unechoed}
+        kept = tuple(event for event in section.events if event.line not in dropped)
+        cleaned.append(replace(section, events=kept))
         rejects.extend(_reject_commands_in_prose(section, unechoed, source))
         if section.origin in ("here", "dump"):  # A here-document or a dump holds only MQSC.
             rejects.extend(reject_unknown_lines(section.events, source))
     return cleaned, rejects
-
-
-def _is_transcript(sections: Iterable[Section], events: Iterable[Event]) -> bool:
-    """Return whether a file has DISPLAY output or runs of runmqsc, unlike a plain script."""
-    runs = any(section.origin in RUNS for section in sections)
-    return runs or any(isinstance(event, DisplayObject) for event in events)
 
 
 def _typed_commands(section: Section) -> list[ScriptCommand]:
@@ -538,20 +495,10 @@ def _typed_commands(section: Section) -> list[ScriptCommand]:
     These were typed in a session, or are quoted in prose, so the caller drops them. The list is
     empty for a dump, a here-document or a plain script, whose commands count without an echo.
     """
-    is_prose = not section.origin and any(
-        isinstance(event, OtherLine | QmgrHint) for event in section.events
-    )
+    is_prose = not section.origin and has_event(section.events, OtherLine, QmgrHint)
     if section.origin != "session" and not is_prose:
         return []
-    return [
-        event for event in section.events if isinstance(event, ScriptCommand) and not event.number
-    ]
-
-
-def _without_lines_of(events: Sequence[Event], dropped: Sequence[Event]) -> tuple[Event, ...]:
-    """Return the parsed commands and output that share no line number with those in `dropped`."""
-    lines = {event.line for event in dropped}
-    return tuple(event for event in events if event.line not in lines)
+    return [script for script in of_type(section.events, ScriptCommand) if not script.number]
 
 
 def _reject_commands_in_prose(
@@ -565,12 +512,11 @@ def _reject_commands_in_prose(
     commands = [script for script in typed if is_mqsc_command(script.text)]
     if section.origin or not commands:
         return []
-    first = commands[0]
     reason = (
         f"{len(commands)} command(s) were ignored because they are mixed with other text outside "
         "a runmqsc session. To apply them, put them in a file of their own"
     )
-    return [Reject(source, first.line, first.text[:MAX_REJECT_TEXT], reason)]
+    return [Reject(source, commands[0].line, commands[0].text[:MAX_REJECT_TEXT], reason)]
 
 
 def _cut_after_end(
@@ -604,6 +550,5 @@ def _split_at_end(events: tuple[Event, ...]) -> tuple[tuple[Event, ...], tuple[E
 
 
 def _is_change_or_object(event: Event) -> TypeGuard[ScriptCommand | DisplayObject]:
-    """Return whether an event is a command that changes definitions, or a displayed object."""
     is_change = isinstance(event, ScriptCommand) and is_mqsc_command(event.text, changing=True)
     return is_change or isinstance(event, DisplayObject)

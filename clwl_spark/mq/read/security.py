@@ -7,6 +7,7 @@ its TYPE and the values that it matches, which together identify it in MQ.
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import starmap
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands, syntax
@@ -25,7 +26,9 @@ from clwl_spark.mq.read.records import (
     StatementError,
 )
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, RULE_TYPES, expanded_authorities
+from clwl_spark.rows import only_keys, without_empty, without_keys, without_nulls
 
 AUTHORITIES_TABLE: Final = "authorities"
 ENTITY_TYPES: Final = ("PRINCIPAL", "GROUP")
@@ -39,7 +42,6 @@ _OBJECT_TYPES: Final = frozenset(_AUTHREC_PARAMETERS["OBJTYPE"].words)
 
 
 def is_authority_command(text: str) -> bool:
-    """Return whether a command is SET AUTHREC or DELETE AUTHREC."""
     return _AUTHREC_COMMAND.match(text) is not None
 
 
@@ -54,8 +56,7 @@ def parse_authority_command(script: ScriptCommand) -> list[AuthorityChange]:
     objtype = unquote_value(raw.get("OBJTYPE", ""))
     entities = [(kind, name) for kind in ENTITY_TYPES for name in unquote_list(raw.get(kind, ""))]
     if entities and not objtype:
-        reason = "the authority record (AUTHREC) has no OBJTYPE. Add it"
-        raise StatementError(reason)
+        raise StatementError("the authority record (AUTHREC) has no OBJTYPE. Add it")
     _check_allowed(objtype, _OBJECT_TYPES, "OBJTYPE")
     # The verb is either SET, or DELETE in one of its spellings.
     is_delete = not script.verb.startswith("SET")
@@ -89,8 +90,7 @@ def _check_allowed(value: str, allowed: frozenset[str], what: str) -> None:
     `what` names the value in the error message.
     """
     if value and value.upper() not in allowed:
-        reason = f"{what} {value} is not one of {', '.join(sorted(allowed))}"
-        raise StatementError(reason)
+        raise StatementError(f"{what} {value} is not one of {', '.join(sorted(allowed))}")
 
 
 def parse_displayed_authority(attributes: Attributes, line: int) -> AuthorityChange:
@@ -102,11 +102,10 @@ def parse_displayed_authority(attributes: Attributes, line: int) -> AuthorityCha
         attributes.get("ENTITY", ""),
     )
     if not key.objtype or key.entity_type not in ENTITY_TYPES or not key.entity:
-        reason = (
+        raise StatementError(
             "the authority record in the DISPLAY AUTHREC output lacks OBJTYPE, ENTTYPE or "
             "ENTITY. Capture the complete output again"
         )
-        raise StatementError(reason)
     authorities = _parse_authorities(key.objtype, attributes.get("AUTHLIST", ""))
     # The record lists all of the entity's authorities, so it replaces those that it had.
     return AuthorityChange(line, key, authorities, whole=True)
@@ -217,7 +216,6 @@ _NOT_KEPT: Final = frozenset({"ACTION", "ALTDATE", "ALTTIME", "CMDSCOPE", "TYPE"
 
 
 def is_rule_command(text: str) -> bool:
-    """Return whether a command is SET CHLAUTH."""
     return _CHLAUTH_COMMAND.match(text) is not None
 
 
@@ -242,15 +240,7 @@ def parse_rule_command(script: ScriptCommand) -> RuleChange:
 
 def displayed_rule(attributes: Attributes, line: int) -> RuleChange:
     """Parse one record of DISPLAY CHLAUTH as a REPLACE; raise without a valid profile and TYPE."""
-    return _build_rule_change(
-        line,
-        "REPLACE",
-        {
-            keyword: setting
-            for keyword, setting in attributes.items()
-            if keyword in DISPLAYED_KEYWORDS[CHLAUTH]
-        },
-    )
+    return _build_rule_change(line, "REPLACE", only_keys(attributes, DISPLAYED_KEYWORDS[CHLAUTH]))
 
 
 def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleChange:
@@ -261,11 +251,9 @@ def _build_rule_change(line: int, action: str, attributes: Attributes) -> RuleCh
     """
     if not (attributes.get("CHLAUTH") and attributes.get("TYPE")):
         raise StatementError("a CHLAUTH rule needs a channel profile and a TYPE")
-    kept = {}
-    for keyword in attributes:
-        normalized = _normalized_value(attributes, keyword)
-        if normalized is not None:
-            kept[keyword] = normalized
+    kept = without_nulls(
+        {keyword: _normalized_value(attributes, keyword) for keyword in attributes}
+    )
     return RuleChange(line, action, _enumerated_value(attributes, "TYPE", RULE_TYPES), kept)
 
 
@@ -294,7 +282,7 @@ def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[st
 
 def _format_list(items: Iterable[str]) -> str:
     """Format names as a sorted, comma-separated MQSC list, without blanks or duplicates."""
-    return ",".join(quote_value(element) for element in sorted({*items} - {""}))
+    return ",".join(map(quote_value, sorted({*items} - {""})))
 
 
 def rule_name(rule: RuleChange) -> str:
@@ -302,11 +290,7 @@ def rule_name(rule: RuleChange) -> str:
 
     An example is `APP.* TYPE(ADDRESSMAP) ADDRESS('10.*')`.
     """
-    matched = (
-        f"{keyword}({rule.values[keyword]})"
-        for keyword in RULE_CONDITIONS
-        if keyword in rule.values
-    )
+    matched = (f"{word}({rule.values[word]})" for word in among(RULE_CONDITIONS, rule.values))
     return " ".join([unquote_value(rule.values["CHLAUTH"]), f"TYPE({rule.type})", *matched])
 
 
@@ -338,22 +322,11 @@ def rule_command(row: Mapping[str, object], action: str) -> str:
     `row` is the rule's row in `definitions`, and `action` is REPLACE or REMOVE.
     """
     rule = _rule_from_row(row)
-    attributes = {
-        keyword: setting
-        for keyword, setting in rule.values.items()
-        if keyword != "CHLAUTH" and setting
-    }
+    attributes = without_empty(without_keys(rule.values, ["CHLAUTH"]))
     # A REMOVE needs only what identifies the rule, and the entries of a block list.
     if action == "REMOVE":
-        attributes = {
-            keyword: setting
-            for keyword, setting in attributes.items()
-            if keyword in (*RULE_CONDITIONS, *_LISTS.values())
-        }
-    parameters = [
-        f"TYPE({rule.type})",
-        *(commands.stored_parameter(*attribute) for attribute in attributes.items()),
-    ]
+        attributes = only_keys(attributes, (*RULE_CONDITIONS, *_LISTS.values()))
+    parameters = [f"TYPE({rule.type})", *starmap(commands.stored_parameter, attributes.items())]
     profile = unquote_value(rule.values["CHLAUTH"])
     return commands.command("SET", "CHLAUTH", profile, *parameters, f"ACTION({action})")
 
@@ -373,7 +346,7 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
             "kind": CHLAUTH,
             "object": name,
             "subtype": rule.type,
-            "attributes": json.dumps(rule.values, sort_keys=True, separators=(",", ":")),
+            "attributes": values.attributes_json(rule.values),
             "whole": True,
         }
         yield SourcedRow(values.DEFINITIONS_TABLE, row, source, rule.line)
@@ -426,8 +399,5 @@ def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange
     entries = by_action[change.action]
     # A REMOVE changes only the list, so the rule keeps its other attributes, such as WARN.
     attributes = old.values if old and change.action == "REMOVE" else change.values
-    return (
-        change._replace(values={**attributes, list_keyword: _format_list(entries)})
-        if entries
-        else None
-    )
+    changed = change._replace(values=attributes | {list_keyword: _format_list(entries)})
+    return changed if entries else None

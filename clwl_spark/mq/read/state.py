@@ -3,11 +3,6 @@
 A command for an object that the file does not define is deferred until all files are read. A file
 that gives no row has its contents counted, so that the user learns why.
 
-A `FileState` holds what one file has for one queue manager. Its `open` commands are the deferred
-ones, and `pending` has the objects that they will define. A definition is `implied` if MQ creates
-the object and the file only alters it, and `shown` if it comes from DISPLAY output. Events are the
-commands, displayed objects and markers that `scan` finds in a file.
-
 Source: CONTRACT, 3, 5, 6 (ALTER, DELETE, REPLACE and LIKE, in order) and 8.
 """
 
@@ -56,6 +51,7 @@ from clwl_spark.mq.read.records import (
     SkippedOutput,
     StatementError,
     format_attributes,
+    of_type,
 )
 from clwl_spark.mq.read.rows import missing_namelist_error
 from clwl_spark.mq.read.sections import Section
@@ -70,7 +66,9 @@ from clwl_spark.mq.read.security import (
 )
 from clwl_spark.mq.read.values import interpreted_attributes, misspelling_of
 from clwl_spark.mq.syntax import TYPES
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
+from clwl_spark.rows import only_keys
 
 _CHANNEL_TYPES: Final = TYPES["channel"]
 _INSERT: Final = re.compile(r"\+[A-Z][A-Z0-9_]*\+")
@@ -101,7 +99,9 @@ def apply_command(state: FileState, script: ScriptCommand, *, dump: bool) -> Non
     # A keyword that clwl does not know may be from a newer release, so it only gives a warning.
     for keyword in sorted(command.others - EVERY_KEYWORD):
         state.unknown.setdefault(keyword, script.line)
-    if _depends_on_deferred(state, command):
+    # A command must wait if the DEFINE of its own object, or of the one in its LIKE, was deferred.
+    names = (command.name, command.attributes.get("LIKE", ""))
+    if any((command.kind, name) in state.pending for name in names):
         _defer_command(state, command, script)
         return
     try:
@@ -112,15 +112,6 @@ def apply_command(state: FileState, script: ScriptCommand, *, dump: bool) -> Non
         # Defer a successful DELETE too, because an earlier file may define the same object.
         if command.verb == "DELETE":
             state.open.append(script)
-
-
-def _depends_on_deferred(state: FileState, command: Command) -> bool:
-    """Return whether a command must wait, because the DEFINE of an object it needs was deferred.
-
-    That is the command's own object, or the one in its LIKE.
-    """
-    names = (command.name, command.attributes.get("LIKE", ""))
-    return any((command.kind, name) in state.pending for name in names)
 
 
 def _defer_command(state: FileState, command: Command, script: ScriptCommand) -> None:
@@ -145,8 +136,7 @@ def apply_deferred_commands(states: Sequence[FileState]) -> None:
             try:
                 _apply_deferred(state, states[:index], script, defined)
             except StatementError as error:
-                text = script.text[:MAX_REJECT_TEXT]
-                state.rejects.append(Reject(state.source, script.line, text, str(error)))
+                state.rejects.append(statement_reject(state.source, script, str(error)))
         state.open.clear()
 
 
@@ -306,11 +296,10 @@ def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
         command = command._replace(name=parse_command(script.text, lenient=True).name)
     scope = command.attributes.pop("CMDSCOPE", "")
     if scope not in ("", "*", state.qmgr):
-        reason = (
+        raise StatementError(
             f"the command has CMDSCOPE({scope}), but this file is for queue manager {state.qmgr}; "
             f"move the command to a file for {scope}"
         )
-        raise StatementError(reason)
     return command
 
 
@@ -389,8 +378,12 @@ def _define_or_alter(
         state.objects[new.kind, new.name] = new
     # The object exists and stays. A z/OS group definition may have the same name as a local object,
     # but any other repeated DEFINE must agree with the first.
-    elif not _is_master(new, old):
-        _check_repeated_define(old, new)
+    elif not _is_master(new, old) and (
+        interpreted_attributes(old.attributes) != interpreted_attributes(new.attributes)
+    ):
+        raise StatementError(
+            f"{new.name} is already defined at line {old.line}; add REPLACE to redefine it"
+        )
 
 
 def _replaces_existing(new: Definition, old: Definition, command: Command) -> bool:
@@ -399,9 +392,8 @@ def _replaces_existing(new: Definition, old: Definition, command: Command) -> bo
     It does with REPLACE, or if the old object is known only from an ALTER or from DISPLAY output.
     On z/OS, a local object takes precedence over the group definition, whichever comes first.
     """
-    if _is_master(new, old):
-        return False
-    return bool(command.replace or old.implied or old.shown or _is_master(old, new))
+    gives_way = command.replace or old.implied or old.shown or _is_master(old, new)
+    return gives_way and not _is_master(new, old)
 
 
 def _is_master(one: Definition, other: Definition) -> bool:
@@ -434,8 +426,12 @@ def _object_subtype(command: Command, old: Definition | None) -> str:
     `old` is the existing definition, if there is one. Its type is '' if that is unknown.
     """
     stated = command.subtype or command.attributes.get("CHLTYPE", "").upper()
-    if command.kind == "channel" and (stated or command.verb == "DEFINE"):
-        _check_channel_type(stated)
+    needs_chltype = command.kind == "channel" and (stated or command.verb == "DEFINE")
+    if needs_chltype and stated not in _CHANNEL_TYPES:
+        raise StatementError(
+            f"CHLTYPE({stated}): the channel type must be one of "
+            f"{', '.join(sorted(_CHANNEL_TYPES))}"
+        )
     if old is None or old.implied:
         return stated
     subtype = stated or old.subtype
@@ -447,15 +443,6 @@ def _object_subtype(command: Command, old: Definition | None) -> str:
             "change. DELETE it first, or use another name"
         )
     return subtype
-
-
-def _check_channel_type(value: str) -> None:
-    """Reject a missing or unknown CHLTYPE."""
-    if value not in _CHANNEL_TYPES:
-        reason = (
-            f"CHLTYPE({value}): the channel type must be one of {', '.join(sorted(_CHANNEL_TYPES))}"
-        )
-        raise StatementError(reason)
 
 
 def _apply_alter(old: Definition | None, new: Definition) -> Definition:
@@ -476,13 +463,6 @@ def _system_object_attributes(kind: str, name: str) -> Attributes:
         return {"TOPICSTR": ""}
     transmits = name == QSG_TRANSMIT_QUEUE or name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}.")
     return {"USAGE": "XMITQ"} if kind == "queue" and transmits else {}
-
-
-def _check_repeated_define(old: Definition, new: Definition) -> None:
-    """Reject a second DEFINE without REPLACE if it differs from the first."""
-    if interpreted_attributes(old.attributes) != interpreted_attributes(new.attributes):
-        reason = f"{new.name} is already defined at line {old.line}; add REPLACE to redefine it"
-        raise StatementError(reason)
 
 
 def _inherited_attributes(
@@ -540,11 +520,9 @@ def count_skipped_content(events: Iterable[Event]) -> dict[str, int]:
 def find_actions(events: Iterable[Event]) -> dict[str, int]:
     """Return each kind of REFRESH or RESET command in a file, with its first line."""
     lines: dict[str, int] = {}
-    for event in events:
-        if isinstance(event, ScriptCommand):
-            action = action_name(event.text)
-            if action:
-                lines.setdefault(action, event.line)
+    for script in of_type(events, ScriptCommand):
+        if action := action_name(script.text):
+            lines.setdefault(action, script.line)
     return lines
 
 
@@ -575,7 +553,9 @@ def _describe_skipped_object(record: DisplayObject) -> str | None:
         return "saved channel status"
     if chltype and record.kind in ("status", "channel") and chltype not in STORED_CHANNEL_TYPES:
         return f"{chltype} {'channel status' if record.kind == 'status' else 'channel'}"
-    if _is_default_channel(record):
+    attributes = record.attributes
+    is_default = attributes.get("CHANNEL", "").startswith("SYSTEM.DEF.CLUS")
+    if is_default and not (attributes.get("CLUSTER") or attributes.get("CLUSNL")):
         return "default channel"
     # An object of an unknown kind is labelled by its first keyword.
     if not record.kind:
@@ -583,13 +563,6 @@ def _describe_skipped_object(record: DisplayObject) -> str | None:
     if record.kind in _KINDS_WITHOUT_ROWS:
         return record.kind.upper()
     return _QUEUE_TYPES_WITHOUT_ROWS.get(qtype) if record.kind in _QUEUES else None
-
-
-def _is_default_channel(record: DisplayObject) -> bool:
-    """Return whether a displayed channel is SYSTEM.DEF.CLUSRCVR or CLUSSDR, without a cluster."""
-    attributes = record.attributes
-    is_default = attributes.get("CHANNEL", "").startswith("SYSTEM.DEF.CLUS")
-    return is_default and not (attributes.get("CLUSTER") or attributes.get("CLUSNL"))
 
 
 def _describe_skipped_command(script: ScriptCommand) -> str | None:
@@ -607,15 +580,10 @@ def _describe_skipped_command(script: ScriptCommand) -> str | None:
         return f"{verb} {word}"
     kind, _ = OBJECTS[word]
     if kind == "channel":
-        return _describe_skipped_channel(script)
+        match = _CHLTYPE.match(script.text)
+        chltype = match[1].upper() if match else ""
+        return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
     return "NAMELIST" if kind == "namelist" else None
-
-
-def _describe_skipped_channel(script: ScriptCommand) -> str | None:
-    """Return a label like "SVRCONN channel" if a command's CHLTYPE has no table; else None."""
-    match = _CHLTYPE.match(script.text)
-    chltype = match[1].upper() if match else ""
-    return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
 
 
 NAME_KEYS: Final = {
@@ -632,14 +600,13 @@ _SUBTYPE_KEYS: Final = {"queue": "TYPE", "channel": "CHLTYPE"}
 
 
 def apply_sections(
-    sections: Iterable[Section], source: str, known: Iterable[FileState] = ()
+    sections: Iterable[Section], source: str
 ) -> tuple[list[FileState], list[Reject]]:
     """Apply a file's MQSC and DISPLAY output; return each queue manager's objects, and rejects.
 
-    `known` has states to continue, which are changed in place. A section is rejected if its queue
-    manager's name is invalid, as a shell variable is.
+    A section is rejected if its queue manager's name is invalid, as a shell variable is.
     """
-    states = {state.qmgr: state for state in known}
+    states: dict[str, FileState] = {}
     rejects: list[Reject] = []
     for section in sections:
         if not is_qmgr_name(section.qmgr):
@@ -656,7 +623,10 @@ def apply_sections(
 def _apply_section(section: Section, states: dict[str, FileState], source: str) -> None:
     """Apply a section to its queue manager's state, which is added to `states` if it is new."""
     state = states.setdefault(section.qmgr, FileState(section.qmgr, source))
-    _record_captures(state, section.events)
+    for refusal in of_type(section.events, RefusedDisplay):
+        if refusal.table:
+            state.refused[refusal.table] = refusal.line
+    state.captured.update({event.subject: event for event in of_type(section.events, Captured)})
     for event in _without_failed_commands(section.events):
         try:
             if isinstance(event, ScriptCommand):
@@ -687,15 +657,6 @@ def _lacks_status(record: DisplayObject) -> bool:
     return record.kind == "status" and is_sender and has_none
 
 
-def _record_captures(state: FileState, events: Iterable[Event]) -> None:
-    """Record which DISPLAY commands MQ refused, and which types of object it listed in full."""
-    for event in events:
-        if isinstance(event, RefusedDisplay) and event.table:
-            state.refused[event.table] = event.line
-        elif isinstance(event, Captured):
-            state.captured[event.subject] = event
-
-
 def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> None:
     """Apply a command to a file's objects, unless it changes no definition.
 
@@ -711,13 +672,10 @@ def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> 
 
 
 def statement_reject(source: str, event: ScriptCommand | DisplayObject, reason: str) -> Reject:
-    """Build the reject, with file, line and reason, for an MQSC command or a displayed object."""
     if isinstance(event, ScriptCommand):
         text = event.text
-    elif event.unread:
-        text = event.unread
     else:
-        text = format_attributes(event.attributes)
+        text = event.unread or format_attributes(event.attributes)
     return Reject(source, event.line, text[:MAX_REJECT_TEXT], reason)
 
 
@@ -754,9 +712,12 @@ def _add_displayed(state: FileState, record: DisplayObject) -> None:
         raise StatementError(_NO_ATTRIBUTES if is_bare_message else _MALFORMED_OUTPUT)
     # An object of another kind gives no row. It is skipped, unless MQ has no such type at all.
     if record.kind not in DISPLAYED_KEYWORDS:
-        _check_object_type(record)
+        first = next(iter(record.attributes), "")
+        if not record.kind and first not in EVERY_KEYWORD and first not in OTHER_OBJECTS:
+            raise StatementError(f"MQ has no object type {first}")
         return
-    if _is_handle(record):
+    # DISPLAY QSTATUS TYPE(HANDLE) has no counts.
+    if record.kind in _QUEUES and record.attributes.get("TYPE") == "HANDLE":
         return
     _note_unknown_attributes(state, record)
     if record.kind == "authrec":
@@ -780,7 +741,11 @@ def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
     if _is_queue_status(record) or record.attributes.get("CHLTYPE") == "CLNTCONN":
         return
     used = replace(record, attributes=_used_attributes(record.attributes))
-    _drop_invalid_backlog(state, used)
+    value = used.attributes.get(values.BACKLOG, "")
+    if not values.is_count(value):
+        reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
+        state.rejects.append(statement_reject(state.source, used, reason))
+        del used.attributes[values.BACKLOG]
     if record.kind == "status":
         used.attributes.update(_in_doubt_attributes(record.attributes))
     if record.kind in ("clusqmgr", "status", "lsstatus") or used.attributes.get("CLUSQMGR"):
@@ -796,24 +761,16 @@ def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
 
 def _used_attributes(record: Attributes) -> Attributes:
     """Select the displayed attributes that clwl interprets, as a command would write them."""
-    attributes = {key: value for key, value in record.items() if key in values.USED}
-    attributes |= values.normalize_trigger(record)
+    attributes = only_keys(record, values.USED) | values.normalize_trigger(record)
     # TARGQ is the older name of TARGET.
     if "TARGQ" in attributes:
         attributes["TARGET"] = attributes.pop("TARGQ")
     if "NAMES" in attributes:
         # DISPLAY prints names without quotes, but their case matters.
-        names = [name.strip() for name in attributes["NAMES"].split(",")]
-        attributes["NAMES"] = ",".join(f"'{name}'" for name in names)
+        attributes["NAMES"] = ",".join(
+            f"'{name.strip()}'" for name in attributes["NAMES"].split(",")
+        )
     return attributes
-
-
-def _check_object_type(record: DisplayObject) -> None:
-    """Reject a displayed object whose first attribute belongs to no MQ object."""
-    first = next(iter(record.attributes), "")
-    if not record.kind and first not in EVERY_KEYWORD and first not in OTHER_OBJECTS:
-        reason = f"MQ has no object type {first}"
-        raise StatementError(reason)
 
 
 def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
@@ -840,15 +797,6 @@ def _in_doubt_attributes(status: Attributes) -> Attributes:
     return {"INDOUBT": "YES", "CURMSGS": size if values.is_count(size) else ""}
 
 
-def _drop_invalid_backlog(state: FileState, record: DisplayObject) -> None:
-    """Remove a non-numeric XQMSGSA from a displayed channel status, and record a reject."""
-    value = record.attributes.get(values.BACKLOG, "")
-    if not values.is_count(value):
-        reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
-        state.rejects.append(statement_reject(state.source, record, reason))
-        del record.attributes[values.BACKLOG]
-
-
 def _add_queue_status(state: FileState, record: DisplayObject) -> None:
     """Record the depth and open handles from DISPLAY QSTATUS or DISPLAY QLOCAL."""
     if record.kind not in _QUEUES or record.attributes.get("CLUSQMGR"):
@@ -857,9 +805,9 @@ def _add_queue_status(state: FileState, record: DisplayObject) -> None:
     # those attributes, such as a plain definition, gives no status.
     names = ("QUEUE", "QSTATUS", *KEYWORDS["queue_status"].values())
     attributes = {
-        keyword: record.attributes[keyword] for keyword in names if keyword in record.attributes
+        keyword: record.attributes[keyword] for keyword in among(names, record.attributes)
     }
-    if any(attributes.get(keyword) for keyword in KEYWORDS["queue_status"].values()):
+    if any(map(attributes.get, KEYWORDS["queue_status"].values())):
         state.views.append(DisplayObject(record.line, "qstatus", attributes))
 
 
@@ -873,11 +821,6 @@ def _add_application_status(state: FileState, record: DisplayObject) -> None:
         # Without a tag, all instances would have the same key and count as one.
         attributes["CONNTAG"] = f"#{len(state.views) + 1}"
     state.views.append(replace(record, attributes=attributes))
-
-
-def _is_handle(record: DisplayObject) -> bool:
-    """Return whether a record is from DISPLAY QSTATUS TYPE(HANDLE), which has no counts."""
-    return record.kind in _QUEUES and record.attributes.get("TYPE") == "HANDLE"
 
 
 def _is_queue_status(record: DisplayObject) -> bool:
@@ -903,12 +846,7 @@ def _add_local_definition(state: FileState, record: DisplayObject) -> None:
     # An object that the file has also defined stays fully known.
     is_fully_defined = old is not None and not old.shown and not old.implied
     state.objects[kind, name] = Definition(
-        kind,
-        subtype,
-        name,
-        {**known_attributes, **attributes},
-        record.line,
-        shown=not is_fully_defined,
+        kind, subtype, name, known_attributes | attributes, record.line, shown=not is_fully_defined
     )
 
 
@@ -920,9 +858,8 @@ def _displayed_name(kind: str, attributes: Attributes) -> str:
     """
     name = next((attributes[key] for key in NAME_KEYS[kind] if attributes.get(key)), "")
     if not name or attributes.get("TYPE") in ("CLUSTER", "QCLUSTER"):
-        reason = (
+        raise StatementError(
             f"the displayed {kind} has no name, or it is a cluster object without CLUSQMGR. Run "
             "the DISPLAY command again with ALL"
         )
-        raise StatementError(reason)
     return name

@@ -62,18 +62,14 @@ class ParsedCommand(NamedTuple):
     def unknown(self) -> set[str]:
         """The command's keywords that MQSC does not have; empty if clwl has no rules for it."""
         is_declared = syntax.parameters(self.verb, self.kind)
-        return (
-            {keyword for keyword, _ in self.given if keyword not in _KNOWN}
-            if is_declared
-            else set()
-        )
+        return dict(self.given).keys() - _KNOWN if is_declared else set()
 
 
 @lru_cache(maxsize=4096)
 def split_command(text: str) -> ParsedCommand | None:
     """Split an MQSC command into verb, object type, name and parameters; None if it is invalid."""
     verb, word = verb_and_object_type(text)
-    pairs = split_parameters(text) if verb else None
+    pairs = split_parameters(text)
     keywords = [keyword for keyword, _ in pairs or ()]
     if not pairs or word not in keywords:
         return None
@@ -172,7 +168,6 @@ def _has_misplaced_quote(text: str) -> bool:
 
 
 def _is_system_object(command: ParsedCommand) -> bool:
-    """Return whether an MQSC command is for an object named SYSTEM.*."""
     return command.name.startswith("SYSTEM.")
 
 
@@ -214,9 +209,13 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     if not _must_be_complete(command):
         return
 
+    rules = syntax.parameters(command.verb, command.kind, command.subtype)
+    # `required_on` lists the types of object that need a keyword.
+    own_types = {syntax.ALL_TYPES, command.subtype}
+    needed = [[word] for word, rule in rules.items() if own_types & {*rule.required_on.split()}]
     lacking = [
         " or ".join(alternatives)
-        for alternatives in _required_keywords(command)
+        for alternatives in [*needed, *_conditional_keywords(command)]
         if values.keys().isdisjoint(alternatives)
     ]
     if lacking:
@@ -233,19 +232,6 @@ def _must_be_complete(command: ParsedCommand) -> bool:
     removes_all = values.get("ACTION") == "REMOVEALL"
     # MQ's own objects have blanks where others need a value, and dumps can leave those out.
     return not (inherits or removes_all or _is_system_object(command))
-
-
-def _required_keywords(command: ParsedCommand) -> list[list[str]]:
-    """Return the keywords that a command needs, as lists of alternatives.
-
-    For example, [["TOPICSTR", "TOPICOBJ"], ["DEST"]] means that the command needs DEST, and either
-    TOPICSTR or TOPICOBJ.
-    """
-    rules = syntax.parameters(command.verb, command.kind, command.subtype)
-    # `required_on` lists the types of object that need a keyword.
-    own_types = {syntax.ALL_TYPES, command.subtype}
-    needed = [[word] for word, rule in rules.items() if own_types & {*rule.required_on.split()}]
-    return [*needed, *_conditional_keywords(command)]
 
 
 def _conditional_keywords(command: ParsedCommand) -> Iterator[list[str]]:

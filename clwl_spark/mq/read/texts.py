@@ -29,6 +29,8 @@ from clwl_spark.mq.read.records import (
     ScriptCommand,
     SessionStart,
     SkippedOutput,
+    has_event,
+    of_type,
 )
 from clwl_spark.mq.read.scan import scan_events
 from clwl_spark.mq.read.sections import describe_supplement, read_sections
@@ -80,6 +82,14 @@ class FileReading:
         return tuple(state.qmgr for state in self.states)
 
 
+def all_states(readings: Iterable[FileReading]) -> list[FileState]:
+    return [state for reading in readings for state in reading.states]
+
+
+def all_qmgrs(readings: Iterable[FileReading]) -> set[str]:
+    return {state.qmgr for state in all_states(readings)}
+
+
 def parse_file(
     text: str, source: str, observer: str | None = None, member: UniformMember | None = None
 ) -> FileReading:
@@ -100,7 +110,7 @@ def parse_file(
     scanned = scan_events(mqsc_text)
     events = _with_completeness(expand_inserts(scanned, member) if member else scanned)
     reading = _read_events(events, source, observer)
-    has_commands = any(isinstance(event, ScriptCommand) for event in events)
+    has_commands = has_event(events, ScriptCommand)
     # The file has ini settings among text that is not MQSC, so do not reject that text.
     if ini and not (has_commands or reading.states or reading.error):
         return FileReading(source, (), tuple(rejects), ini=ini)
@@ -125,21 +135,17 @@ def _with_script(
     +QMNAME+ is parsed again for each member of a uniform cluster.
     """
     # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
-    is_named = any(isinstance(event, SessionStart | QmgrHint | DisplayObject) for event in events)
-    has_inserts = any(map(_has_insert, events))
+    is_named = has_event(events, SessionStart, QmgrHint, DisplayObject)
+    has_inserts = any(
+        "+" in script.text and INSERT.search(script.text)
+        for script in of_type(events, ScriptCommand)
+    )
     # A script without a name is always kept. A named file is kept only if it has variables to
     # fill in, and is for a single queue manager.
     keeps_text = (has_inserts and len(reading.states) == 1) if is_named else has_commands
     if reading.error and has_inserts:
         reading = replace(reading, error=f"{reading.source}: {_INSERTS_NEED_QMGR}")
     return replace(reading, script=text if keeps_text else "", is_named=is_named)
-
-
-def _has_insert(event: Event) -> bool:
-    """Return whether an event is a command with a variable such as +QMNAME+."""
-    return (
-        isinstance(event, ScriptCommand) and "+" in event.text and bool(INSERT.search(event.text))
-    )
 
 
 def _read_container_logs(
@@ -177,12 +183,10 @@ def _log_events(text: str, line_numbers: Sequence[int]) -> list[Event]:
 
 def _combined_reading(source: str, parts: Sequence[FileReading]) -> FileReading:
     """Combine the readings of several containers into that of their file."""
-    states: list[FileState] = []
     rejects: list[Reject] = []
     skipped = Counter[str]()
     actions: dict[str, int] = {}
     for part in parts:
-        states += part.states
         rejects += part.rejects
         skipped += Counter(part.needless)
         actions.update(part.actions)
@@ -190,7 +194,12 @@ def _combined_reading(source: str, parts: Sequence[FileReading]) -> FileReading:
     if any(part.states and not part.needless for part in parts):
         skipped.clear()
     return FileReading(
-        source, tuple(states), tuple(rejects), needless=skipped, actions=actions, is_named=True
+        source,
+        tuple(all_states(parts)),
+        tuple(rejects),
+        needless=skipped,
+        actions=actions,
+        is_named=True,
     )
 
 

@@ -1,16 +1,13 @@
 """Apply the files of a uniform cluster to its members.
 
 A script or ini file belongs to one member if its path has that member's name. Every other script
-that names no queue manager is applied to all members.
-
-A reading is one parsed file. Its `script` is its MQSC text, which is kept only if it may have to be
-parsed again. Its `ini` has its AutoCluster and Variables stanzas, and `is_named` means that the
-file itself names its queue manager. An insert is a variable such as +QMNAME+.
+that names no queue manager is applied to all members. An insert is a variable such as +QMNAME+.
 """
 
 import math
 import os
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -29,9 +26,17 @@ from clwl_spark.mq.read.deployments import (
     parse_channel_command,
 )
 from clwl_spark.mq.read.mqsc import Command
-from clwl_spark.mq.read.records import UNIFORM, Definition, FileState, ScriptCommand
+from clwl_spark.mq.read.records import (
+    UNIFORM,
+    Definition,
+    FileState,
+    ScriptCommand,
+    all_definitions,
+    of_type,
+)
 from clwl_spark.mq.read.scan import scan_events
-from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
+from clwl_spark.mq.read.texts import FileReading, all_qmgrs, all_states, expand_observer, parse_file
+from clwl_spark.mq.text.lists import other_than
 
 _OWN_INI: Final = "qm.ini"
 _REPOSITORIES: Final = 2
@@ -59,13 +64,7 @@ class _File:
 
     @cached_property
     def commands(self) -> list[ScriptCommand]:
-        """The MQSC commands in the file."""
-        text = self.reading.script
-        return (
-            [event for event in scan_events(text) if isinstance(event, ScriptCommand)]
-            if text
-            else []
-        )
+        return of_type(scan_events(self.reading.script), ScriptCommand)
 
     @cached_property
     def channels(self) -> list[Command]:
@@ -124,6 +123,10 @@ class _Cluster:
         """The scripts that all members run. There are none unless a member is known."""
         return [file for file in self.scripts if not file.owner and self.members]
 
+    @property
+    def repositories(self) -> list[str]:
+        return [name for file in self.inis for name in file.ini.repositories]
+
     def inis_of(self, owner: str) -> list[_File]:
         """Return a member's own ini files, or the shared ones if `owner` is ''."""
         return [file for file in self.inis if file.owner == owner]
@@ -145,10 +148,25 @@ def read_for_members(
 
     `observer` and `members` are the user's --observer and --member.
     """
-    cluster = _Cluster(_as_files(readings), members)
+    paths = [PurePath(reading.source).as_posix() for reading in readings]
+    common_folder_length = os.path.commonprefix(paths).rfind("/") + 1  # noqa: RUF071  (cut at a slash)
+    cluster = _Cluster(
+        [
+            _File(reading, path[common_folder_length:])
+            for reading, path in zip(readings, paths, strict=True)
+        ],
+        members,
+    )
     _assign_members(cluster, observer)
     shared = cluster.shared_scripts
-    _check_one_cluster(cluster.files, shared)
+    clusters = sorted({file.ini.cluster for file in cluster.files} - {""})
+    common = [*shared, *(file for file in cluster.files if file.ini.cluster and not file.owner)]
+    if len(clusters) > 1 and common:
+        raise IngestError(
+            f"cannot determine which uniform cluster {common[0].reading.source} belongs to, "
+            f"because the files describe several ({', '.join(clusters)}). Run `clwl ingest` once "
+            "per cluster, with the same --snapshot"
+        )
     cluster.notes += [
         f"the shared script {file.reading.source} was applied to {', '.join(cluster.members)}; add "
         "others with --member"
@@ -159,16 +177,6 @@ def read_for_members(
     unchanged = [file.reading for file in cluster.files if not cluster.is_run_by_member(file)]
     ordered = _in_run_order([*applied, *unchanged], cluster)
     return [*ordered, *implied_alters], [*dict.fromkeys(cluster.notes)]
-
-
-def _as_files(readings: Sequence[FileReading]) -> list[_File]:
-    """Pair each reading with its path below the folder that all of them share."""
-    paths = [PurePath(reading.source).as_posix() for reading in readings]
-    common_folder_length = os.path.commonprefix(paths).rfind("/") + 1  # noqa: RUF071  (cut at a slash)
-    return [
-        _File(reading, path[common_folder_length:])
-        for reading, path in zip(readings, paths, strict=True)
-    ]
 
 
 def _read_member_scripts(cluster: _Cluster) -> tuple[list[FileReading], list[FileReading]]:
@@ -227,7 +235,7 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     # The owner of an ini file is a member too. So is the owner of a script with a variable, because
     # only members get values. +QMNAME+ is the exception: any queue manager can fill it in.
     further_members = (file.owner for file in files if file.reading.ini or file.inserts - {QMNAME})
-    cluster.members = [name for name in dict.fromkeys([*names, *further_members]) if name]
+    cluster.members = other_than(dict.fromkeys([*names, *further_members]), "")
 
 
 def _member_names(cluster: _Cluster, models: Sequence[_File]) -> list[str]:
@@ -236,8 +244,7 @@ def _member_names(cluster: _Cluster, models: Sequence[_File]) -> list[str]:
     `models` are the files whose paths are compared. If the known member QM1 has qm1.ini, then a
     similar file qm3.ini adds QM3.
     """
-    repositories = [name for file in cluster.inis for name in file.ini.repositories]
-    known = [*cluster.given, *repositories, *_folders_of_qm_ini(cluster.inis)]
+    known = [*cluster.given, *cluster.repositories, *_folders_of_qm_ini(cluster)]
     return [*known, *_names_like(models, known)]
 
 
@@ -264,7 +271,7 @@ def _assign_scripts(cluster: _Cluster, members: Sequence[str]) -> None:
 
 def _assign_plain_inis(cluster: _Cluster, members: Sequence[str], observer: str | None) -> None:
     """Set the owner of each ini file without MQSC: the queue manager in its path, or --observer."""
-    qmgrs = [*members, *(name for file in cluster.files for name in file.reading.qmgrs)]
+    qmgrs = [*members, *all_qmgrs(file.reading for file in cluster.files)]
     # An observer that has neither {folder} nor {stem} is the same for all files.
     fixed_observer = observer if observer and expand_observer(observer, "") == observer else ""
     for file in cluster.inis:
@@ -299,21 +306,22 @@ def _qmgr_in_path(path: str, names: Collection[str]) -> str:
     return max(occurrences).name if occurrences else ""
 
 
-def _folders_of_qm_ini(inis: Sequence[_File]) -> list[str]:
+def _folders_of_qm_ini(cluster: _Cluster) -> list[str]:
     """Infer members from paths such as QM3/qm.ini, where the folder is the queue manager's.
 
     A folder counts only if another qm.ini has the same cluster. Paths that name a full repository
     are skipped, because those members are already known.
     """
     qm_inis = [
-        file for file in inis if PurePath(file.path).name.lower() == _OWN_INI and "/" in file.path
+        file
+        for file in cluster.inis
+        if PurePath(file.path).name.lower() == _OWN_INI and "/" in file.path
     ]
-    repositories = [name for file in inis for name in file.ini.repositories]
+    per_cluster = Counter(file.ini.cluster for file in qm_inis)
     return [
         PurePath(file.path).parent.name.replace("!", ".").replace("&", "/")
         for file in qm_inis
-        if sum(file.ini.cluster == other.ini.cluster for other in qm_inis) > 1
-        and not _qmgr_in_path(file.path, repositories)
+        if per_cluster[file.ini.cluster] > 1 and not _qmgr_in_path(file.path, cluster.repositories)
     ]
 
 
@@ -330,10 +338,8 @@ def _names_like(files: Sequence[_File], names: Sequence[str]) -> Iterator[str]:
     unowned = [file for file, owner in owners if not owner]
     for file in unowned:
         for model, owner in owners:
-            if not owner or model.role != file.role:
-                continue
-            name = _name_by_analogy(file.path, model.path, owner)
-            if name:
+            is_comparable = owner and model.role == file.role
+            if is_comparable and (name := _name_by_analogy(file.path, model.path, owner)):
                 yield name
                 break
 
@@ -352,21 +358,6 @@ def _name_by_analogy(path: str, model_path: str, model_owner: str) -> str:
     return match[1].upper() if path_changes_case else match[1]
 
 
-def _check_one_cluster(files: Sequence[_File], shared: Sequence[_File]) -> None:
-    """Raise `IngestError` if there are several uniform clusters and a file could belong to any.
-
-    `shared` are the scripts that would be applied to all members.
-    """
-    clusters = sorted({file.ini.cluster for file in files} - {""})
-    common = [*shared, *(file for file in files if file.ini.cluster and not file.owner)]
-    if len(clusters) > 1 and common:
-        raise IngestError(
-            f"cannot determine which uniform cluster {common[0].reading.source} belongs to, "
-            f"because the files describe several ({', '.join(clusters)}). Run `clwl ingest` once "
-            "per cluster, with the same --snapshot"
-        )
-
-
 def _build_member(
     cluster: _Cluster, name: str, scripts: Sequence[_File]
 ) -> tuple[UniformMember, _File | None]:
@@ -375,7 +366,12 @@ def _build_member(
     Also return the file to which the member's implied ALTER QMGR is attributed: the one with the
     AutoCluster stanza, or else its first script.
     """
-    stanza_file = _auto_cluster_file(cluster, name)
+    stanza_files = [file for file in cluster.files if file.ini.cluster]
+    candidates = [*cluster.inis_of(name), *cluster.inis_of("")]
+    # Failing that, it uses another member's, if all of them are in one cluster.
+    if len({file.ini.cluster for file in stanza_files}) == 1:
+        candidates += stanza_files
+    stanza_file = next((file for file in candidates if file.ini.cluster), None)
     inserts = {variable for script in scripts for variable in script.inserts}
     if stanza_file:
         ini = stanza_file.ini
@@ -392,16 +388,6 @@ def _build_member(
         )
     source = stanza_file or next(iter(scripts), None)
     return UniformMember(name, variables, ini.repositories), source
-
-
-def _auto_cluster_file(cluster: _Cluster, name: str) -> _File | None:
-    """Return the file whose AutoCluster stanza a member uses: its own, or else a shared one."""
-    stanza_files = [file for file in cluster.files if file.ini.cluster]
-    candidates = [*cluster.inis_of(name), *cluster.inis_of("")]
-    # Failing that, it uses another member's, if all of them are in one cluster.
-    if len({file.ini.cluster for file in stanza_files}) == 1:
-        candidates += stanza_files
-    return next((file for file in candidates if file.ini.cluster), None)
 
 
 def _member_variables(cluster: _Cluster, name: str, auto_cluster: Ini) -> dict[str, str]:
@@ -442,9 +428,11 @@ def _assume_auto_cluster(cluster: _Cluster) -> Ini:
 
 def _stated_clusters(files: Sequence[_File]) -> set[str]:
     """Return the values of the CLUSTER attributes in the files' MQSC, except for variables."""
-    texts = [command.text for file in files for command in file.commands]
     return {
-        quoted or unquoted.upper() for text in texts for quoted, unquoted in _CLUSTER.findall(text)
+        quoted or unquoted.upper()
+        for file in files
+        for command in file.commands
+        for quoted, unquoted in _CLUSTER.findall(command.text)
     }
 
 
@@ -457,20 +445,17 @@ def _clusters_in_channel_names(files: Sequence[_File]) -> set[str]:
 def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[FileReading]:
     """Parse MQSC scripts as one uniform cluster member runs them, with its variables filled in."""
     # A CLUSSDR that any of the scripts defines replaces the automatic one.
-    defined = (
-        command for script in scripts for command in script.channels if command.verb == "DEFINE"
+    senders = frozenset(
+        command.name
+        for script in scripts
+        for command in script.channels
+        if (command.verb, channel_type(command)) == ("DEFINE", "CLUSSDR")
     )
-    senders = frozenset(command.name for command in defined if channel_type(command) == "CLUSSDR")
     member = replace(member, senders=senders)
     return [
         parse_file(script.reading.script, script.reading.source, member.name, member)
         for script in scripts
     ]
-
-
-def _objects_of(qmgr: str, readings: Sequence[FileReading]) -> list[Definition]:
-    states = [state for reading in readings for state in reading.states if state.qmgr == qmgr]
-    return [definition for state in states for definition in state.objects.values()]
 
 
 def _auto_cluster_reading(
@@ -485,7 +470,7 @@ def _auto_cluster_reading(
     `source` is the file that the command is attributed to. `readings` are the files that may have
     the member's objects.
     """
-    objects = _objects_of(member.name, readings)
+    objects = all_definitions(state for state in all_states(readings) if state.qmgr == member.name)
     cluster = member.variables.get(AUTOCL)
     is_only_displayed = all(definition.shown for definition in objects)
     if source is None or not cluster or is_only_displayed:
@@ -493,8 +478,7 @@ def _auto_cluster_reading(
     # `UNIFORM` is not an MQ attribute. It is the keyword under which clwl stores the cluster.
     attributes = {UNIFORM: cluster}
     states_repos = any(
-        definition.attributes.get("REPOS") or definition.attributes.get("REPOSNL")
-        for definition in objects
+        each.attributes.get("REPOS") or each.attributes.get("REPOSNL") for each in objects
     )
     if member.name in member.repositories and not states_repos:
         attributes["REPOS"] = cluster

@@ -97,10 +97,9 @@ def check_name(table: str, column: str, value: str) -> str:
     # A CLUSSDR's name may hold +QMNAME+, which MQ fills in when the channel first connects.
     checked = value.replace("+QMNAME+", "Q") if table == "cluster_senders" else value
     if len(checked) > longest or not _NAME.fullmatch(checked):
-        reason = (
+        raise StatementError(
             f"{table}.{column}: '{value}' is not a name of 1 to {longest} letters, digits and ./_%"
         )
-        raise StatementError(reason)
     return value
 
 
@@ -123,7 +122,6 @@ def normalize_trigger(attributes: Mapping[str, str]) -> Attributes:
 
 
 def to_mqsc_value(column: str, value: object) -> str:
-    """Return a column's value as MQ writes it."""
     # Some columns store another value than MQ's word, such as true for YES.
     spellings = _WORDS.get(column, {})
     return next((word for word, meant in spellings.items() if meant == value), str(value))
@@ -162,8 +160,7 @@ def to_column_value(table: str, column: str, text: str) -> object:
     if isinstance(values, Text):
         return _check_reference(table, column, text.strip(), values)
     if text and text.upper() not in values:
-        reason = f"{table}.{column}: '{text}' is not one of {', '.join(values)}"
-        raise StatementError(reason)
+        raise StatementError(f"{table}.{column}: '{text}' is not one of {', '.join(values)}")
     return values.get(text.upper())
 
 
@@ -173,11 +170,10 @@ def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
         return value and check_name(table, column, value)
     # Otherwise it is a channel name that may have wildcards. "A" lets a blank or a lone * pass.
     if len(value) > CHANNEL_NAME_LENGTH or not _NAME.fullmatch(value.replace("*", "") or "A"):
-        reason = (
+        raise StatementError(
             f"{table}.{column}: '{value}' is not a channel name of up to {CHANNEL_NAME_LENGTH} "
             "letters, digits and ./_%*"
         )
-        raise StatementError(reason)
     return value
 
 
@@ -190,8 +186,7 @@ def _parse_number(table: str, column: str, value: str, allowed: range) -> int | 
     # Text that is not a number is treated as out of range, so that it gets the same error.
     number = int(value) if _NUMBER.fullmatch(value) else low - 1
     if not low <= number <= high:
-        reason = f"{table}.{column}: '{value}' is not in the range {low} to {high}"
-        raise StatementError(reason)
+        raise StatementError(f"{table}.{column}: '{value}' is not in the range {low} to {high}")
     return number
 
 
@@ -396,9 +391,8 @@ def _serialise_kept(
     }
     fewest_with_all = _FEWEST_OF_ALL.get(subtype) or _FEWEST_OF_ALL.get(kind, 3)
     is_described = "DESCR" in kept or "USERDATA" in kept
-    return attributes_json(kept), is_described and _ONLY_WITH_ALL.issubset(keys) and len(
-        kept
-    ) >= fewest_with_all
+    shows_all = is_described and _ONLY_WITH_ALL.issubset(keys) and len(kept) >= fewest_with_all
+    return attributes_json(kept), shows_all
 
 
 def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:

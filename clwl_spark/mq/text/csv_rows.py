@@ -129,7 +129,7 @@ def fit_to_rows(names: list[str], separator: str, sample: list[str]) -> list[str
     accepted only if all rows agree. In a single row, it suggests that the cells have shifted.
     """
     rows = [_cells_of(line, separator) for line in sample]
-    widths = {len(row) for row in rows}
+    widths = set(map(len, rows))
     if len(widths) != 1:
         return names
     width = widths.pop()
@@ -245,15 +245,14 @@ class CsvReader:
                 if has_open_quote:
                     self.unclosed.append(self._line)
             else:
-                self._reject(match["text"], len(cells), has_open_quote=has_open_quote)
+                record = match["text"].decode(errors="replace")
+                if not NO_CELLS.fullmatch(record):
+                    why = f"the row has {len(cells)} fields, but the header has {len(self._names)}"
+                    self._on_reject(self._line, record, UNCLOSED if has_open_quote else why)
             self._line += _line_count(match.group())
             offset = match.end()
-        return self._as_table(rows, lines), offset
-
-    def _as_table(self, rows: list[list[str]], lines: list[int]) -> pa.Table:
-        """Convert rows of cells and their line numbers to Arrow. An empty cell becomes null."""
         columns = [[row[index] or None for row in rows] for index in range(len(self._names))]
-        return pa.table([*columns, lines], schema=self._schema)
+        return pa.table([*columns, lines], schema=self._schema), offset
 
     def _read_record(self, offset: int) -> tuple[re.Match[bytes], list[str], bool]:
         """Return the record at an offset, its cells, and whether a quote in it stays open."""
@@ -267,13 +266,6 @@ class CsvReader:
         record = multiline_match["text"].decode(errors="replace")
         cells, has_open_quote = split_csv_record(record, self._separator, self._quoted_blank)
         return multiline_match, cells, has_open_quote
-
-    def _reject(self, text: bytes, cell_count: int, *, has_open_quote: bool) -> None:
-        """Reject a record that is not a valid row, unless it has no values at all."""
-        record = text.decode(errors="replace")
-        if not NO_CELLS.fullmatch(record):
-            why = f"the row has {cell_count} fields, but the header has {len(self._names)}"
-            self._on_reject(self._line, record, UNCLOSED if has_open_quote else why)
 
     def _match_multiline_record(self, offset: int) -> re.Match[bytes] | None:
         """Match a CSV record with quoted line breaks; None if its lines look like separate rows.

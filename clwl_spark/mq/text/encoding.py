@@ -161,7 +161,11 @@ def _decode(data: bytes, encoding: str | None) -> str:
     codec: str = json.detect_encoding(data)
     if encoding and _applies_to(data, encoding):
         if _names_ebcdic(encoding):
-            return _decode_ebcdic(data, encoding)
+            text = data.decode(_codec(encoding), "replace")
+            if encoding.endswith("1047"):
+                text = text.translate(_CP037_TO_CP1047)
+            text = text.replace("\r\x85", "\n").replace("\x85", "\n")
+            return text if "\n" in text else _split_fixed_records(text)
         codec = _codec(encoding)
     # Concatenated files have a byte order mark at the start of each part.
     return data.decode(codec, "replace").replace("\ufeff", "")
@@ -227,15 +231,6 @@ def _likely_ebcdic_page(head: bytes) -> str | None:
     if _count_letters(head, "cp037") <= len(head) / 2:
         return None
     return max(_BRACKETS, key=lambda page: min(map(head.count, _BRACKETS[page])))
-
-
-def _decode_ebcdic(data: bytes, encoding: str) -> str:
-    """Decode EBCDIC, and convert its line ends or records to lines."""
-    text = data.decode(_codec(encoding), "replace")
-    if encoding.endswith("1047"):
-        text = text.translate(_CP037_TO_CP1047)
-    text = text.replace("\r\x85", "\n").replace("\x85", "\n")
-    return text if "\n" in text else _split_fixed_records(text)
 
 
 def _split_fixed_records(text: str) -> str:

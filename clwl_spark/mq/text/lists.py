@@ -1,6 +1,6 @@
-"""Join names for a sentence, in the same way in findings, verdicts, diagnoses and diagrams."""
+"""Select names from a list, and join them for a sentence in the same way everywhere."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Final
 
 _MAX_NAMES: Final = 5
@@ -12,6 +12,14 @@ def join_names(names: Iterable[str]) -> str:
     if len(items) > _MAX_NAMES:
         items[_MAX_NAMES - 1 :] = [f"{len(items) - _MAX_NAMES + 1} more"]
     return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
+
+
+def among(names: Iterable[str], wanted: Container[object]) -> list[str]:
+    return [name for name in names if name in wanted]
+
+
+def other_than(names: Iterable[str], *excluded: str | None) -> list[str]:
+    return [name for name in names if name not in excluded]
 
 
 def and_more(unlisted: int) -> str:

@@ -1,7 +1,9 @@
 """JSON and YAML parsers for users' files, with limits on nesting and alias expansion."""
 
+import csv
 import json
 import re
+from collections.abc import Iterator
 from typing import Any, Final
 
 import yaml
@@ -60,6 +62,22 @@ def is_too_deep(data: bytes) -> bool:
         brackets = brackets.replace(b"()", b"")
         depth += 1
     return depth + brackets.count(b"(") > limits.NESTING
+
+
+def numbered_rows(
+    reader: Any,  # noqa: ANN401  (the csv module does not name its reader's type)
+    first_line: int = 1,
+) -> Iterator[tuple[int, list[str] | csv.Error]]:
+    """Yield the line on which each row of a `csv.reader` starts, with its cells or its error."""
+    # A `for` loop could not continue after the reader has raised an error for one row.
+    while True:
+        line = first_line + reader.line_num
+        try:
+            yield line, next(reader)
+        except StopIteration:
+            return
+        except csv.Error as error:
+            yield line, error
 
 
 _CHARACTERS_PER_VALUE: Final = 100

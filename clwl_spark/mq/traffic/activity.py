@@ -31,6 +31,8 @@ from clwl_spark.mq.traffic.records import (
     RecordError,
     constant_value,
     is_writable,
+    json_object,
+    json_objects,
     text_field,
     whole_number,
 )
@@ -159,10 +161,8 @@ class Operations:
 
 
 def is_trace(document: Document) -> bool:
-    """Return whether an amqsevt event is an activity trace."""
-    data = document["eventData"]
     number = constant_value(document["eventType"])
-    return number == _ACTIVITY_TRACE or (isinstance(data, dict) and "activityTrace" in data)
+    return number == _ACTIVITY_TRACE or "activityTrace" in json_object(document["eventData"])
 
 
 def add_operations(document: Document, line: int, operations: Operations) -> None:
@@ -192,8 +192,7 @@ def _written_at(document: Document, data: Document) -> WrittenAt | None:
     The local time is the end of the trace interval. The difference shows the queue manager's offset
     from UTC.
     """
-    created = document.get("eventCreation")
-    epoch = whole_number(created.get("epoch")) if isinstance(created, dict) else None
+    epoch = whole_number(json_object(document.get("eventCreation")).get("epoch"))
     # The limit is after the year 6000, so a greater value is not a real time in seconds.
     if isinstance(epoch, int) and 0 < epoch < 1 << 37:
         return WrittenAt(epoch, text_field(data, "endDate"), text_field(data, "endTime"))
@@ -219,7 +218,12 @@ def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operat
             name = text_field({"": _constant_name(name)}, "")
         kind = _KINDS.get(name)
         if kind is None:  # It is not an open, a close or a put.
-            _count_other_operation(name, line, operations)
+            if _OTHERS.fullmatch(str(name)):
+                # It is counted under one spelling, so that MQXF_GET and Get both give MQGET.
+                bare = str(name).upper().removeprefix("MQXF_").removeprefix("MQ")
+                operations.others[f"MQ{bare}"] += 1
+            else:
+                operations.refused.append((line, str(name)[:80], "unknown MQI operation"))
             kind = _ENDS_OF_WORK.get(name)
         if kind is not None:
             rows.append((kind, event_index, position, *row))
@@ -254,16 +258,6 @@ def _constant_name(value: object) -> object:
     return value.get("name", value.get("value")) if isinstance(value, dict) else value
 
 
-def _count_other_operation(name: str | int, line: int, operations: Operations) -> None:
-    """Count a traced MQI call other than an open, close or put, or reject an unknown one."""
-    call = str(name)
-    # The call is counted under one spelling, so that MQXF_GET and Get both give MQGET.
-    if _OTHERS.fullmatch(call):
-        operations.others[f"MQ{call.upper().removeprefix('MQXF_').removeprefix('MQ')}"] += 1
-    else:
-        operations.refused.append((line, call[:80], "unknown MQI operation"))
-
-
 def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent:
     """Read the fields that all calls of a trace event share: who made them, and where."""
     fields = {
@@ -271,9 +265,19 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
         for name, content in data.items()
         if not isinstance(content, list)
     }
-    qmgr = _event_qmgr(document, fields)
+    source_fields = json_object(document.get("eventSource"))
+    qmgr = text_field(fields, "qmgr") or text_field(source_fields, "queueMgr")
+    if not qmgr:
+        raise RecordError(
+            "the activity trace record does not name its queue manager: the queueMgrName field "
+            "is missing"
+        )
     # Without a connection ID, the process and thread have to identify the connection.
-    connection = _connection_id(document, fields)
+    # MQ normally sets the CorrelId of a trace message to the connection ID.
+    correl = text_field(fields, "correlid") or text_field(document, "correlationID", "correlId")
+    # A CorrelId that is blank, or that belongs to a subscription to the trace, is no connection ID.
+    correl = "" if _NO_CONNECTION.match(correl.upper()) else correl
+    connection = (text_field(fields, "connectionid") or correl).upper()
     identity = connection or _thread_of(fields, data.get("activityTrace", []))
     if not is_writable(qmgr + identity):
         raise RecordError(
@@ -281,7 +285,8 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
             "Unicode text. Check the file's encoding"
         )
 
-    channel_type = _channel_type(fields)
+    written = str(_constant_name(fields.get("channeltype")) or "")
+    channel_type = re.sub(r"^MQCHT|[\W_]", "", written.upper())
     program = _storable_text(fields, "applname")
     # Without a channel type, a receiving channel is recognized by its program, such as amqrmppa.
     is_inbound = channel_type in _RECEIVERS if channel_type else CHANNEL_PROGRAM.search(program)
@@ -299,40 +304,9 @@ def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent
     )
 
 
-def _event_qmgr(document: Document, fields: Document) -> str:
-    """Return the queue manager in an event's own fields or its source; raise if there is none."""
-    source = document.get("eventSource")
-    source_fields = source if isinstance(source, dict) else {}
-    qmgr = text_field(fields, "qmgr") or text_field(source_fields, "queueMgr")
-    if not qmgr:
-        raise RecordError(
-            "the activity trace record does not name its queue manager: the queueMgrName field "
-            "is missing"
-        )
-    return qmgr
-
-
-def _channel_type(fields: Document) -> str:
-    """Return an event's channel type, as CLUSRCVR for both MQCHT_CLUSRCVR and "Clusrcvr"; or ''."""
-    written = str(_constant_name(fields.get("channeltype")) or "")
-    return re.sub(r"^MQCHT|[\W_]", "", written.upper())
-
-
 def _storable_text(fields: Document, name: str) -> str:
     """Return a field's text with lone surrogates replaced, which JSON allows but UTF-8 does not."""
     return text_field(fields, name).encode(errors="replace").decode()
-
-
-def _connection_id(document: Document, fields: Document) -> str:
-    """Return a trace record's connection ID, or else its CorrelId; blank if it has neither.
-
-    MQ normally sets the CorrelId of a trace message to the connection ID. `fields` are the event's
-    own fields, by their normalized names.
-    """
-    correl = text_field(fields, "correlid") or text_field(document, "correlationID", "correlId")
-    # A CorrelId that is blank, or that belongs to a subscription to the trace, is no connection ID.
-    correl = "" if _NO_CONNECTION.match(correl.upper()) else correl
-    return (text_field(fields, "connectionid") or correl).upper()
 
 
 def _thread_of(fields: Document, operations: list[Any]) -> str:
@@ -341,7 +315,7 @@ def _thread_of(fields: Document, operations: list[Any]) -> str:
     It is needed because amqsevt omits the CorrelId. `fields` are the event's own fields by their
     normalized names, and `operations` are its calls.
     """
-    first = next((operation for operation in operations if isinstance(operation, dict)), {})
+    first = next(iter(json_objects(operations)), {})
     thread = next(
         (content for name, content in first.items() if normalize_field_name(name) == "threadid"), ""
     )
@@ -417,7 +391,8 @@ def _to_amqsevt_document(record: str) -> dict[str, Any]:
             digits = hex_dump[1].replace(" ", "")
             current_fields[name] = current_fields.get(name, "") + digits
         elif terse := _TERSE.fullmatch(line):
-            trace.append(_terse_call(terse))
+            fields = zip(_TERSE_NAMES, terse.groups(), strict=True)
+            trace.append({name: text for name, text in fields if text not in (None, "-")})
         elif line.startswith("MQI Operation:"):
             current_fields = {}
             trace.append(current_fields)
@@ -429,12 +404,5 @@ def _to_amqsevt_document(record: str) -> dict[str, Any]:
     return {"eventType": {"name": "Activity Trace", "value": _ACTIVITY_TRACE}, "eventData": data}
 
 
-def _terse_call(line: re.Match[str]) -> dict[str, str]:
-    """Return the fields of a call in terse output, where a dash stands for no value."""
-    fields = zip(_TERSE_NAMES, line.groups(), strict=True)
-    return {name: text for name, text in fields if text not in (None, "-")}
-
-
 def _unquote(word: str) -> str:
-    """Remove the single quotes around a value, if it has them."""
     return word[1:-1] if len(word) > 1 and word[0] == word[-1] == "'" else word

@@ -114,8 +114,14 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
     value = _plain_value(attribute, value)
     # The attribute takes a number, free text, or one of a list of words.
     if isinstance(attribute.values, range):
+        allowed = attribute.values
         if isinstance(value, int):
-            yield attribute.column, _check_range(field, value, attribute.values)
+            if isinstance(value, bool) or value not in allowed:
+                raise RecordError(
+                    f"the MQ configuration event has an invalid value: {field} must be from "
+                    f"{allowed[0]} to {allowed[-1]}, not {value}"
+                )
+            yield attribute.column, value
     elif isinstance(value, str) and not attribute.words:
         yield attribute.column, value.rstrip()
     elif isinstance(value, str) and value.strip():
@@ -151,12 +157,3 @@ def _mqsc_word(value: str) -> str:
     """Convert a value such as "Put Inhibited" to MQSC's word, here DISABLED."""
     word = _VALUE_PREFIX.sub("", value.upper()).replace(" ", "")
     return _MQSC_WORDS.get(word, word)
-
-
-def _check_range(field: str, value: int, allowed: range) -> int:
-    if isinstance(value, bool) or value not in allowed:
-        raise RecordError(
-            f"the MQ configuration event has an invalid value: {field} must be from {allowed[0]} "
-            f"to {allowed[-1]}, not {value}"
-        )
-    return value

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Final
 
 from clwl_spark.mq.read.records import Attributes, DisplayObject, QmgrHint, SessionStart
 from clwl_spark.mq.read.scan import scan_events
@@ -28,12 +28,14 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     SkippedRecord,
+    json_object,
     json_objects,
     parse_count,
     parse_local_time,
+    with_errors,
 )
 from clwl_spark.mq.traffic.scraped_status import STATUS_METRICS, status_records
-from clwl_spark.mq.traffic.spans import EPOCH, otlp_attributes, otlp_time
+from clwl_spark.mq.traffic.spans import EPOCH, otlp_attributes, otlp_items, otlp_time
 
 READINGS = "counter_readings"
 
@@ -54,6 +56,16 @@ class Counter:
     remote_qmgr: str
     counter: str
 
+    @property
+    def subject(self) -> Document:
+        """The columns that name the channel or queue."""
+        return {
+            "qmgr": self.qmgr,
+            "object_type": self.object_type,
+            "object_name": self.object_name,
+            "remote_qmgr": self.remote_qmgr,
+        }
+
 
 def counter_reading(
     counter: Counter,
@@ -68,20 +80,8 @@ def counter_reading(
     `began` is when the counter was 0, if known. `since_last` means that the value counts only the
     messages since the previous reading.
     """
-    return Record(
-        READINGS,
-        {
-            "qmgr": counter.qmgr,
-            "object_type": counter.object_type,
-            "object_name": counter.object_name,
-            "remote_qmgr": counter.remote_qmgr,
-            "counter": counter.counter,
-            "at": at,
-            "value": value,
-            "began": began,
-            "since_last": since_last,
-        },
-    )
+    reading = {"at": at, "value": value, "began": began, "since_last": since_last}
+    return Record(READINGS, {**counter.subject, "counter": counter.counter, **reading})
 
 
 SIGN: Final = re.compile(r"^(?:# (?:HELP|TYPE) )?ibmmq_\w+", re.MULTILINE)
@@ -119,8 +119,9 @@ def metric_items(text: str) -> Items:
         if type_line:
             metric, metric_type = type_line.groups()
             # The samples of a counter may have the suffix _total, which its TYPE line can omit.
-            for spelling in (metric, f"{metric}_total"):
-                is_counter_by_name[spelling] = metric_type == "counter"
+            is_counter_by_name |= dict.fromkeys(
+                (metric, f"{metric}_total"), metric_type == "counter"
+            )
         if not sample.strip() or sample.startswith("#"):
             continue
         before_labels, _, _ = sample.partition("{")
@@ -233,10 +234,10 @@ def parse_metric_count(value: object) -> int:
 
 def _required_label(labels: Mapping[str, str], *names: str) -> str:
     """Return a metric sample's value for the first of these labels that it has, or raise."""
-    label = next((labels[name] for name in names if labels.get(name)), "")
-    if not label:
-        raise RecordError(f"the metric sample has no {names[0]} label, which is required")
-    return label
+    for name in names:
+        if labels.get(name):
+            return labels[name]
+    raise RecordError(f"the metric sample has no {names[0]} label, which is required")
 
 
 def _parse_unix_time(text: str) -> datetime:
@@ -262,10 +263,8 @@ def status_items(text: str) -> Items:
         if isinstance(event, SessionStart | QmgrHint):
             qmgr = event.qmgr
         elif isinstance(event, DisplayObject) and event.kind == "status":
-            yield (
-                event.line,
-                _parse_channel_status(event.attributes, qmgr, headings.before(event.line)),
-            )
+            at = headings.before(event.line)
+            yield event.line, _parse_channel_status(event.attributes, qmgr, at)
 
 
 def _parse_channel_status(status: Attributes, qmgr: str | None, at: Moment | None) -> Item:
@@ -287,18 +286,12 @@ def _parse_channel_status(status: Attributes, qmgr: str | None, at: Moment | Non
         return InvalidRecord(f"CHSTATUS({channel})", why)
     counter = Counter(qmgr, "CHANNEL", channel, status.get("RQMNAME", ""), _COUNTER)
     try:
-        return counter_reading(
-            counter, at, parse_count(status["MSGS"]), _channel_start_time(status)
-        )
+        messages = parse_count(status["MSGS"])
+        date, time = status.get("CHSTADA"), status.get("CHSTATI")
+        began = parse_local_time(date, time) if date and time else None
+        return counter_reading(counter, at, messages, began)
     except RecordError as error:
         return InvalidRecord(f"CHSTATUS({channel})", str(error))
-
-
-def _channel_start_time(status: Attributes) -> Moment | None:
-    """Return when the channel started, or None if that is not displayed."""
-    if not status.get("CHSTADA") or not status.get("CHSTATI"):
-        return None
-    return parse_local_time(status["CHSTADA"], status["CHSTATI"])
 
 
 _DELTA: Final = frozenset({1, "1", "AGGREGATION_TEMPORALITY_DELTA"})
@@ -311,68 +304,40 @@ def is_otlp_metrics(document: Document) -> bool:
 
 def metric_records(document: Document) -> Iterator[Record | RecordError]:
     """Yield the rows or the error of each OpenTelemetry data point of messages or status."""
-    for resource in json_objects(document["resourceMetrics"]):
-        shared = otlp_attributes(resource.get("resource", {}))
-        for scope in json_objects(resource.get("scopeMetrics", [])):
-            for metric in json_objects(scope.get("metrics", [])):
-                yield from _metric_point_records(metric, shared)
+    for resource, metric in otlp_items(document, "Metrics"):
+        name = str(metric.get("name", "")).replace(".", "_")
+        for form in ("sum", "gauge"):
+            data = json_object(metric.get(form))
+            temporality = data.get("aggregationTemporality")
+            for point in json_objects(data.get("dataPoints")):
+                yield from with_errors(_point_records(name, resource, point, form, temporality))
 
 
-def _metric_point_records(
-    metric: Document, shared: dict[str, Any]
-) -> Iterator[Record | RecordError]:
-    """Yield a table row, or an error, per point of an OpenTelemetry metric of MQ messages.
-
-    `shared` has the attributes of the metric's resource, which apply to all of its points.
-    """
-    name = str(metric.get("name", "")).replace(".", "_")
-    for form in ("sum", "gauge"):
-        data = metric.get(form)
-        if not isinstance(data, dict):
-            continue
-        for point in json_objects(data.get("dataPoints", [])):
-            labels = {
-                key: str(label) for key, label in {**shared, **otlp_attributes(point)}.items()
-            }
-            try:
-                counter = identify_counter(name, labels)
-                if counter is not None:
-                    yield _point_record(counter, point, form, data.get("aggregationTemporality"))
-                elif name in STATUS_METRICS:
-                    at = _point_time(point, "timeUnixNano")
-                    # The points of one collection are stamped one by one.
-                    at = at.replace(microsecond=0)
-                    yield from status_records(name, labels, _point_value(point), at)
-            except RecordError as error:
-                yield error
-
-
-def _point_record(counter: Counter, point: Document, form: str, temporality: object) -> Record:
-    """Convert an OpenTelemetry data point to a row.
+def _point_records(
+    name: str, resource: Document, point: Document, form: str, temporality: object
+) -> Iterator[Record]:
+    """Convert an OpenTelemetry data point, which also has the attributes of its `resource`.
 
     `form` is "sum" or "gauge". A sum with delta temporality already counts the messages of an
-    interval, so it becomes a row of `observed_counts`. Any other point is a counter reading.
+    interval, so it becomes a row of `observed_counts`. Any other count is a counter reading.
     """
-    value = _point_value(point)
-    at = _point_time(point, "timeUnixNano")
-    if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
-        return metric_reading(counter, at, value, is_counter=form == "sum")
-    return Record(
-        "observed_counts",
-        {
-            "qmgr": counter.qmgr,
-            "object_type": counter.object_type,
-            "object_name": counter.object_name,
-            "remote_qmgr": counter.remote_qmgr,
-            "from_time": _point_time(point, "startTimeUnixNano"),
-            "to_time": at,
-            "messages": value,
-        },
-    )
+    labels = {key: str(label) for key, label in (resource | otlp_attributes(point)).items()}
+    if name in STATUS_METRICS:
+        # The points of one collection are stamped one by one.
+        at = _point_time(point, "timeUnixNano").replace(microsecond=0)
+        yield from status_records(name, labels, _point_value(point), at)
+    elif counter := identify_counter(name, labels):
+        value = _point_value(point)
+        at = _point_time(point, "timeUnixNano")
+        if form == "gauge" or not isinstance(temporality, int | str) or temporality not in _DELTA:
+            yield metric_reading(counter, at, value, is_counter=form == "sum")
+        else:
+            interval = {"from_time": _point_time(point, "startTimeUnixNano"), "to_time": at}
+            yield Record("observed_counts", {**counter.subject, **interval, "messages": value})
 
 
 def _point_value(point: Document) -> int:
-    return parse_metric_count(point["asInt"] if "asInt" in point else point.get("asDouble"))
+    return parse_metric_count(point.get("asInt", point.get("asDouble")))
 
 
 def _point_time(point: Document, field: str) -> datetime:

@@ -3,8 +3,6 @@
 amqsevt names a field after its constant: without the prefix, with Q spelled out, in camel case.
 amqsmon's text is that printed without `-a`.
 
-A `document` is one event as amqsevt writes it, and its `data` is the object under "eventData".
-
 Source: IBM MQ, "Event message descriptions" and "amqsmon".
 """
 
@@ -27,11 +25,13 @@ from clwl_spark.mq.traffic.records import (
     RecordError,
     SkippedRecord,
     constant_value,
+    json_object,
     json_objects,
     parse_count,
     parse_local_time,
     text_field,
     whole_number,
+    with_errors,
 )
 
 
@@ -83,7 +83,6 @@ Rows = Iterator[Record | RecordError]
 
 
 def is_event(document: Document) -> bool:
-    """Return whether a JSON document is an event from amqsevt."""
     return "eventData" in document and "eventType" in document
 
 
@@ -222,16 +221,14 @@ def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
         return Origin.INSTANCE
     # A Channel Started event without them comes from a START CHANNEL command, unless a log tool
     # dropped the fields. That is unlikely if all fields of eventSource are still present.
-    source = document.get("eventSource")
-    has_all_fields = isinstance(source, dict) and {"objectName", "objectType", "queueMgr"} <= {
-        *source
-    }
+    source = json_object(document.get("eventSource"))
+    has_all_fields = source.keys() >= {"objectName", "objectType", "queueMgr"}
     return Origin.COMMAND if has_all_fields and reason == _CHANNEL_STARTED else Origin.UNSTATED
 
 
 def _channel_statistics(document: Document, data: Document) -> Rows:
     """Return a row of `observed_counts` for each CLUSSDR in a statistics message."""
-    channels = _groups(data, "chlStatisticsData")
+    channels = json_objects(data.get("chlStatisticsData"))
     senders = [
         channel for channel in channels if text_field(channel, "channelType").upper() == "CLUSSDR"
     ]
@@ -268,7 +265,16 @@ def _count_records(
     columns. `kind` is `ACCOUNTING` if the message counts only one connection, and else ''.
     """
     for statistics in groups:
-        interval = _statistics_interval(document, data)
+        # The message's UTC put time, if it has one, resolves an end time in the hour that repeats
+        # when the clocks go back.
+        near = None
+        with suppress(RecordError):
+            near = _event_time(document)
+        interval = {
+            "qmgr": _event_qmgr(document, data),
+            "from_time": _read_local_time(data, "startDate", "startTime"),
+            "to_time": LocalTime(_read_local_time(data, "endDate", "endTime").when, near),
+        }
         try:
             yield Record("observed_counts", interval | read(statistics), kind)
         except RecordError as error:
@@ -277,7 +283,6 @@ def _count_records(
 
 
 def _channel_count(statistics: Document) -> Document:
-    """Return the name, remote queue manager and message count from one channel's statistics."""
     return {
         "object_type": "CHANNEL",
         "object_name": _required_field(statistics, "channelName"),
@@ -297,7 +302,6 @@ def _queue_count(statistics: Document) -> Document:
 
 
 def _config_event(document: Document, data: Document) -> Iterator[Record]:
-    """Yield the row of `config_events` for a configuration event."""
     change = parse_config_change(_event_reason(document), document, data)
     # There is no change for an object that clwl does not model, or for the image before a change.
     if change:
@@ -340,10 +344,8 @@ def _required_field(document: Document, *names: str) -> str:
 
 def _event_qmgr(document: Document, data: Document) -> str:
     """Return the queue manager in an event's data or source. Reject an event without one."""
-    source = document.get("eventSource")
-    name = text_field(data, "queueMgrName") or text_field(
-        source if isinstance(source, dict) else {}, "queueMgr"
-    )
+    source = json_object(document.get("eventSource"))
+    name = text_field(data, "queueMgrName") or text_field(source, "queueMgr")
     if not name:
         raise RecordError(
             "the MQ event or statistics record does not name its queue manager: it has no "
@@ -353,14 +355,12 @@ def _event_qmgr(document: Document, data: Document) -> str:
 
 
 def _event_reason(document: Document) -> int:
-    """Return an amqsevt event's numeric reason code; 0 if it has none."""
     return constant_value(document.get("eventReason"))
 
 
 def _event_time(document: Document) -> datetime:
     """Return when the event message was put, to the second."""
-    created = document.get("eventCreation")
-    epoch = created.get("epoch") if isinstance(created, dict) else None
+    epoch = json_object(document.get("eventCreation")).get("epoch")
     try:
         return datetime.fromtimestamp(int(str(whole_number(epoch))), UTC)
     except (ValueError, OverflowError, OSError) as error:
@@ -368,20 +368,6 @@ def _event_time(document: Document) -> datetime:
             "the MQ event has no usable timestamp: its field eventCreation.epoch is missing or "
             "invalid"
         ) from error
-
-
-def _statistics_interval(document: Document, data: Document) -> Document:
-    """Return a statistics message's queue manager, and its interval in local time."""
-    # The message's UTC put time, if it has one, resolves an end time in the hour that repeats when
-    # the clocks go back.
-    near = None
-    with suppress(RecordError):
-        near = _event_time(document)
-    return {
-        "qmgr": _event_qmgr(document, data),
-        "from_time": _read_local_time(data, "startDate", "startTime"),
-        "to_time": LocalTime(_read_local_time(data, "endDate", "endTime").when, near),
-    }
 
 
 def _read_local_time(data: Document, date: str, time: str) -> LocalTime:
@@ -433,22 +419,13 @@ def monitoring_items(text: str) -> Items:
         if kind not in _TYPES:
             yield line, InvalidRecord(f"MonitoringType: {kind}", "unknown MonitoringType")
             continue
-        items = list(_monitoring_record_items(kind, data))
-        if not items:
+        # Wrap the record as amqsevt would, so that both tools share one reader.
+        document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
+        rows = list(with_errors(event_records(document)))
+        if not rows:
             yield line, SkippedRecord(kind)
-        for item in items:
-            yield line, item
-
-
-def _monitoring_record_items(kind: str, data: Document) -> Iterator[Record | InvalidRecord]:
-    """Yield the rows and errors of one amqsmon record, whose MonitoringType is `kind`."""
-    # Wrap the record as amqsevt would, so that both tools share one reader.
-    document = {"eventType": {"value": _TYPES[kind]}, "eventData": data}
-    try:
-        for record in event_records(document):
-            yield InvalidRecord(kind, str(record)) if isinstance(record, RecordError) else record
-    except RecordError as error:
-        yield InvalidRecord(kind, str(error))
+        for row in rows:
+            yield line, InvalidRecord(kind, str(row)) if isinstance(row, RecordError) else row
 
 
 def is_truncated_record(record: str) -> bool:
@@ -460,40 +437,26 @@ def is_truncated_record(record: str) -> bool:
     return record.partition("\n")[0].split(":")[-1].strip() in _GROUPS and not _END.search(record)
 
 
-def _parse_amqsmon(text: str) -> Iterator[tuple[int, str, Document]]:
-    """Yield the line, MonitoringType and fields of each amqsmon record, in amqsevt's structure."""
-    kind = ""
-    first_line = 0  # 0 = no record has started yet.
-    fields: list[tuple[str, str]] = []
+def _parse_amqsmon(text: str) -> list[tuple[int, str, Document]]:
+    """Return the line, MonitoringType and fields of each amqsmon record, as amqsevt nests them."""
+    records = []
+    data: Document = {}  # This one takes the fields before the first record, and is dropped.
+    group = data
     for number, line in enumerate(text.split("\n"), 1):
         match = _LINE.fullmatch(line)
         if not match:
             continue
         name, value = match.groups()
         if name == "MonitoringType":
-            if first_line:
-                yield first_line, kind, _to_event_data(fields)
-            kind = value
-            first_line = number
-            fields = []
-        else:
-            fields.append((name, value))
-    if first_line:
-        yield first_line, kind, _to_event_data(fields)
-
-
-def _to_event_data(fields: list[tuple[str, str]]) -> Document:
-    """Convert the (name, value) lines of one amqsmon record to amqsevt's nested "eventData"."""
-    data: Document = {}
-    group = data
-    for name, value in fields:
-        if name in _GROUPS:
+            data = group = {}
+            records.append((number, value, data))
+        elif name in _GROUPS:
             # A line such as "QueueStatistics: 0" starts the fields of the next queue or channel.
             group = {}
             data.setdefault(_GROUPS[name], []).append(group)
         elif name in _AMQSMON_FIELDS:
             group[_AMQSMON_FIELDS[name]] = _parse_amqsmon_value(value)
-    return data
+    return records
 
 
 def _parse_amqsmon_value(value: str) -> str | list[str]:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from itertools import starmap
 from typing import Final
 
 from clwl_spark.mq.traffic.records import (
@@ -20,6 +21,7 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     SkippedRecord,
+    json_object,
     json_objects,
     parse_local_time,
     text_field,
@@ -75,7 +77,7 @@ def probe_records(document: Document) -> Iterator[Record]:
     # Without activity reports, only the tool's options and summary show the put.
     if not any(operation.kind in _PUT for operation in operations):
         operations.insert(0, _requested_put(parameters, summary, document.get("error")))
-    rows = list(_route_records(operations))
+    rows = [record for _, record in _route_records(operations)]
     if not rows:
         raise RecordError(
             "the dspmqrte output has no put operation, so it does not show a route. Run dspmqrte "
@@ -86,49 +88,32 @@ def probe_records(document: Document) -> Iterator[Record]:
 
 def probe_items(output: str) -> Items:
     """Parse dspmqrte's output; yield (line, row or error) for the destination of each put."""
-    operations = list(_parse_text_operations(output))
-    for operation in operations:
+    usable = []
+    for operation in _parse_text_operations(output):
         if operation.kind in _PUT and not operation.qmgr:
-            yield (
-                operation.line,
-                InvalidRecord(
-                    "OperationType: Put",
-                    "the put in the dspmqrte output does not name its queue manager (no QMgrName), "
-                    "so the start of the route is unknown",
-                ),
+            why = (
+                "the put in the dspmqrte output does not name its queue manager (no QMgrName), "
+                "so the start of the route is unknown"
             )
-    usable = [operation for operation in operations if operation.qmgr or operation.kind not in _PUT]
-    yielded = 0
-    for at, operation in enumerate(usable):
-        item = _route_record(operation, _operations_after(usable, at))
-        if item is not None:
-            yielded += 1
-            yield operation.line, item
-    if not yielded:
+            yield operation.line, InvalidRecord("OperationType: Put", why)
+        else:
+            usable.append(operation)
+    rows = list(_route_records(usable))
+    yield from rows
+    if not rows:
         yield 1, SkippedRecord("dspmqrte output without a put")
 
 
-def _route_records(operations: list[Operation]) -> Iterator[Record]:
-    """Yield a table row with the actual destination of each put of a trace-route message."""
+def _route_records(operations: list[Operation]) -> Iterator[tuple[int, Record]]:
+    """Yield the line and the `observed_routes` row of each put or discard of a probe."""
     for at, operation in enumerate(operations):
-        record = _route_record(operation, _operations_after(operations, at))
-        if record is not None:
-            yield record
+        if operation.qmgr and operation.kind in (*_PUT, "DISCARD"):
+            later = (operations[position] for position in range(at + 1, len(operations)))
+            yield operation.line, _route_record(operation, later)
 
 
-def _operations_after(operations: list[Operation], at: int) -> Iterator[Operation]:
-    """Iterate lazily over a trace-route message's operations after an index."""
-    return (operations[position] for position in range(at + 1, len(operations)))
-
-
-def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | None:
-    """Convert a trace-route put or discard to an `observed_routes` row; otherwise return None.
-
-    `later` has the operations that follow it, among which the sending channel is found.
-    """
-    is_put = operation.kind in _PUT
-    if not operation.qmgr or not (is_put or operation.kind == "DISCARD"):
-        return None
+def _route_record(operation: Operation, later: Iterator[Operation]) -> Record:
+    """Convert a put or discard. The sending channel is found among the `later` operations."""
     reason = _feedback_reason(operation.feedback)
     # Any feedback but "not delivered" means a failure, even if it is not a reason code (None).
     has_failed = reason != 0
@@ -142,30 +127,17 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record | 
         "reason": reason,
         # A put that failed has no destination, and one without a remote queue manager is local.
         "dest_qmgr": (operation.remote_qmgr or operation.qmgr) if has_destination else None,
-        **(_remote_route(operation, later) if _is_remote(operation) else _local_route(operation)),
+        "resolved_object": operation.resolved or None,
+        "channel": None,
+        "xmitq": None,
     }
-    return Record("observed_routes", put, KIND)
-
-
-def _is_remote(operation: Operation) -> bool:
-    """Return whether a trace-route operation is addressed to another queue manager."""
-    return bool(operation.remote_qmgr) and operation.remote_qmgr != operation.qmgr
-
-
-def _local_route(operation: Operation) -> Document:
-    """Return the resolved queue, with no channel or XMITQ, of a local trace-route put."""
-    return {"resolved_object": operation.resolved or None, "channel": None, "xmitq": None}
-
-
-def _remote_route(operation: Operation, later: Iterator[Operation]) -> Document:
-    """Return the resolved queue, channel and XMITQ of a trace-route put to a remote queue."""
-    send = _next_send(operation, later)
-    return {
-        "resolved_object": operation.remote_queue or None,
-        "channel": send.channel or None if send else None,
+    if operation.remote_qmgr not in ("", operation.qmgr):
+        send = _next_send(operation, later)
+        put["resolved_object"] = operation.remote_queue or None
+        put["channel"] = send.channel or None if send else None
         # For a put to a remote queue, MQ reports the transmission queue as the resolved queue.
-        "xmitq": operation.resolved or None,
-    }
+        put["xmitq"] = operation.resolved or None
+    return Record("observed_routes", put, KIND)
 
 
 def _next_send(operation: Operation, later: Iterator[Operation]) -> Operation | None:
@@ -194,8 +166,7 @@ def _feedback_reason(feedback: str) -> int | None:
 
 def _parse_json_operation(one: Document) -> Operation:
     """Parse one trace-route operation, such as a put or a send, from dspmqrtj's JSON."""
-    raw_details = one.get("details")
-    details: Document = raw_details if isinstance(raw_details, dict) else {}
+    details = json_object(one.get("details"))
     milliseconds = one.get("epochMilliSec")
     is_topic = text_field(details, "objectType") == "topic"
     return Operation(
@@ -219,7 +190,7 @@ def _requested_put(parameters: dict[str, str], summary: Document, error: object)
     `parameters` has the options by letter: -m is the queue manager, and -q the queue. If the probe
     neither arrived nor failed, the operation's kind is blank, so that it gives no row.
     """
-    failed = error if isinstance(error, dict) else {}
+    failed = json_object(error)
     hops = summary.get("channelCount", 0)
     final = text_field(summary, "finalQueueManager")
     # After more than one channel, the final queue manager is not the put's own destination.
@@ -259,32 +230,20 @@ _OPERATION_FIELDS: Final = {
 
 def _parse_text_operations(output: str) -> Iterator[Operation]:
     """Yield the operations in dspmqrte's output, which has one field on each line."""
-    # Each operation starts at its OperationType line. A line number of 0 means that none has yet.
-    first_line = 0
-    fields = dict[str, str]()
+    fields_by_line: dict[int, dict[str, str]] = {}
+    fields: dict[str, str] = {}  # This one takes the fields before the first operation.
     for line, content in enumerate(output.split("\n"), 1):
-        match = _FIELD.fullmatch(content)
-        if not match:
-            continue
-        name, quoted, unquoted = match.groups()
-        value = (unquoted if quoted is None else quoted).strip()
-        if name == "OperationType":
-            if first_line:
-                yield _build_operation(fields, first_line)
-            first_line = line
-            fields = {}
-        fields[name] = value
-    if first_line:
-        yield _build_operation(fields, first_line)
+        if match := _FIELD.fullmatch(content):
+            name, quoted, unquoted = match.groups()
+            if name == "OperationType":
+                fields = fields_by_line[line] = {}
+            fields[name] = (unquoted if quoted is None else quoted).strip()
+    return starmap(_build_operation, fields_by_line.items())
 
 
-def _build_operation(fields: dict[str, str], line: int) -> Operation:
+def _build_operation(line: int, fields: dict[str, str]) -> Operation:
     """Build a trace-route operation, such as a put or a send, from dspmqrte's text fields."""
-    text_fields = {
-        _OPERATION_FIELDS[name]: value
-        for name, value in fields.items()
-        if name in _OPERATION_FIELDS
-    }
+    text_fields = {ours: fields.get(name, "") for name, ours in _OPERATION_FIELDS.items()}
     return Operation(
         kind=fields["OperationType"].upper(),
         line=line,

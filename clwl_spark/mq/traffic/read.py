@@ -6,15 +6,17 @@ record, which is not an error, because the rest may come later.
 
 import csv
 import re
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import starmap
 from mmap import mmap
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
 from clwl_spark.mq.read.rest import DOCUMENT_START, JsonItem, LineNumbers
 from clwl_spark.mq.text.encoding import decode
 from clwl_spark.mq.text.limits import TOO_DEEP
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.parsers import JsonDecoder
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, add_operations, is_trace
@@ -25,6 +27,7 @@ from clwl_spark.mq.traffic.records import (
     Items,
     Record,
     RecordError,
+    json_objects,
 )
 from clwl_spark.mq.traffic.spans import is_otlp_spans, span_records
 
@@ -50,11 +53,8 @@ def split_json_documents(text: str) -> Iterator[JsonItem]:
             item, end = _DECODER.raw_decode(text, at)
         except ValueError as error:
             near = text[at : at + MAX_REJECT_TEXT].split("\n", 1)[0]
-            why = (
-                TOO_DEEP
-                if TOO_DEEP in str(error)
-                else "invalid or truncated JSON, on this line or a later one"
-            )
+            invalid = "invalid or truncated JSON, on this line or a later one"
+            why = TOO_DEEP if TOO_DEEP in str(error) else invalid
             # The marker's line is left as 0, because the caller derives it from the offset.
             yield JsonItem(at, "", UnreadableText(0, near, why))
             following = starts.search(text, at + 1)
@@ -74,8 +74,7 @@ def is_truncated_document(document: str) -> bool:
 
 def _skip_separators(text: str, at: int) -> int:
     """Return the offset of the next document, after any blanks, commas and list brackets."""
-    between = _BETWEEN.match(text, at)
-    return between.end() if between else at
+    return cast("re.Match[str]", _BETWEEN.match(text, at)).end()  # It matches any text.
 
 
 _STRIDE: Final = 1 << 20
@@ -185,11 +184,8 @@ def _last_match_offset(pattern: re.Pattern[bytes], data: Bytes) -> int | None:
     stride = _STRIDE
     while True:
         start = max(len(data) - stride, 0)
-        last = None
-        for last in pattern.finditer(data, start):  # noqa: B007  (the last one counts)
-            pass
-        if last is not None:
-            return last.start()
+        if last := deque(pattern.finditer(data, start), maxlen=1):
+            return last[0].start()
         if not start:
             return None
         stride *= 4
@@ -235,8 +231,7 @@ class TextRecords(NamedTuple):
 def has_mq_records(data: bytes) -> bool:
     """Return whether a file starts like MQ trace, event, statistics, metric or dspmqrte output."""
     head = decode(data[:_HEAD_BYTES])
-    signs = (_JSON, activity.STARTS)
-    return any(sign.search(head) for sign in signs) or _find_text_reader(head) is not None
+    return bool(_JSON.search(head) or activity.STARTS.search(head) or _find_text_reader(head))
 
 
 def decode_records(data: bytes, start: int = 0, encoding: str | None = None) -> str:
@@ -311,14 +306,9 @@ def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int
         elif isinstance(item, dict):
             _add_document(item, line, recorded)
         else:
-            recorded.refused.append(
-                RejectedRecord(
-                    line,
-                    str(item)[:MAX_REJECT_TEXT],
-                    "this JSON value is not an MQ record: expected an object, as from amqsevt",
-                )
-            )
-    recorded.refused.extend(RejectedRecord(*refusal) for refusal in recorded.operations.refused)
+            why = "this JSON value is not an MQ record: expected an object, as from amqsevt"
+            recorded.refused.append(RejectedRecord(line, str(item)[:MAX_REJECT_TEXT], why))
+    recorded.refused.extend(starmap(RejectedRecord, recorded.operations.refused))
     return recorded
 
 
@@ -333,9 +323,8 @@ def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
             return
         for record in _document_records(document):
             if isinstance(record, RecordError):
-                recorded.refused.append(
-                    RejectedRecord(line, _describe_document(document), str(record))
-                )
+                text = _describe_document(document)
+                recorded.refused.append(RejectedRecord(line, text, str(record)))
             else:
                 recorded.records.append((line, record))
     except RecordError as error:
@@ -371,8 +360,8 @@ def _describe_document(document: Document) -> str:
     """
     kind = document.get("eventType")
     reason = document.get("eventReason")
-    names = [field.get("name") for field in (kind, reason) if isinstance(field, dict)]
-    description = ", ".join(str(name) for name in names if name and name != "None")
+    names = [str(field["name"]) for field in json_objects([kind, reason]) if field.get("name")]
+    description = ", ".join(other_than(names, "None"))
     if smf.is_smf(document):
         description = f"SMF {document['recordType']} {document['structure']}"
     if counters.is_otlp_metrics(document):

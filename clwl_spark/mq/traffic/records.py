@@ -3,7 +3,7 @@
 import hashlib
 import re
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -84,7 +84,7 @@ def whole_number(value: object) -> int | None:
 
 def constant_value(constant: object) -> int:
     """Return the number in amqsevt's {name, value} form of a constant; 0 if there is none."""
-    return whole_number(constant.get("value") if isinstance(constant, dict) else None) or 0
+    return whole_number(json_object(constant).get("value")) or 0
 
 
 def hash_to_open_id(*values: object) -> int:
@@ -98,11 +98,22 @@ def hash_to_open_id(*values: object) -> int:
 
 def json_objects(elements: object) -> list[Document]:
     """Return the objects in a JSON list; empty if the value is not a list."""
-    return (
-        [element for element in elements if isinstance(element, dict)]
-        if isinstance(elements, list)
-        else []
-    )
+    if not isinstance(elements, list):
+        return []
+    return [element for element in elements if isinstance(element, dict)]
+
+
+def json_object(value: object) -> Document:
+    """Return a JSON object as it is, and an empty one for any other value."""
+    return value if isinstance(value, dict) else {}
+
+
+def with_errors(records: Iterable[Record | RecordError]) -> Iterator[Record | RecordError]:
+    """Yield a reader's records, followed by its error if it raises one."""
+    try:
+        yield from records
+    except RecordError as error:
+        yield error
 
 
 def is_writable(value: str) -> bool:
@@ -172,25 +183,17 @@ class Headings:
         line = 0
         at = 0
         for match in HEADING.finditer(text):
-            time = parse_heading_time(match[1])
-            if time is None:
+            try:
+                time = datetime.fromisoformat(match[1].replace(",", "."))
+            except ValueError:
                 continue
             # Count only the line breaks since the previous heading, so that the text is read once.
             line += text.count("\n", at, match.start(1))
             at = match.start(1)
             self._lines.append(line + 1)
-            self._moments.append(time)
+            self._moments.append(time if time.tzinfo else LocalTime(time))
 
     def before(self, line: int) -> Moment | None:
         """Return the time in the last timestamp comment above a line of tool output, or None."""
         at = bisect_left(self._lines, line)
         return self._moments[at - 1] if at else None
-
-
-def parse_heading_time(iso: str) -> Moment | None:
-    """Parse an ISO timestamp, as a local time if it has no zone; None if it is invalid."""
-    try:
-        parsed = datetime.fromisoformat(iso.replace(",", "."))
-    except ValueError:
-        return None
-    return parsed if parsed.tzinfo else LocalTime(parsed)

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
+from clwl_spark.mq.text.parsers import numbered_rows
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
     Document,
@@ -56,31 +57,19 @@ def smf_items(text: str) -> Items:
     """
     reader = csv.reader(io.StringIO(text, newline=""))
     header = next(filter(_has_text, reader), [])
-    names = [_field_key(heading) for heading in header]
-    structure = _structure_of(names)
-    # A `for` loop could not continue after the reader has raised an error for one row.
-    while True:
-        # A quoted cell can span lines, so note where each row starts before reading it.
-        line = reader.line_num + 1
-        try:
-            row = next(reader)
-        except StopIteration:
-            return
-        except csv.Error as error:
-            yield line, InvalidRecord("", f"invalid CSV line ({error})")
-            continue
-        if row != header and _has_text(row):
+    names = list(map(_field_key, header))
+    # A CSV file holds one structure, which has a column that no other has.
+    matching = (structure for structure, column in _SIGNS.items() if column in names)
+    structure = next(matching, "another structure")
+    for line, row in numbered_rows(reader):
+        if isinstance(row, csv.Error):
+            yield line, InvalidRecord("", f"invalid CSV line ({row})")
+        elif row != header and _has_text(row):
             yield line, _parse_row(row, names, structure)
 
 
 def _has_text(row: Sequence[str]) -> bool:
     return any(map(str.strip, row))
-
-
-def _structure_of(names: Sequence[str]) -> str:
-    """Recognize the one structure that a CSV file holds, by a column that only it has."""
-    matching = (structure for structure, column in _SIGNS.items() if column in names)
-    return next(matching, "another structure")
 
 
 def _parse_row(row: Sequence[str], names: Sequence[str], structure: str) -> Item:
@@ -89,20 +78,15 @@ def _parse_row(row: Sequence[str], names: Sequence[str], structure: str) -> Item
         why = f"the row has {len(row)} fields, but the header has {len(names)}"
         return InvalidRecord(",".join(row)[:MAX_REJECT_TEXT], why)
     cells = dict(zip(names, map(_cell_text, row), strict=True))
-    return _parse_or_reject(cells, structure)
-
-
-_SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
-"""Structure -> a field that only it has."""
-
-
-def _parse_or_reject(cells: Cells, structure: str) -> Item:
-    """Convert an SMF 116 record to a message count row, or say why it is skipped or invalid."""
     try:
         return _parse_structure(cells, structure)
     except RecordError as error:
         name = cells.get("openname") or cells.get("chlname", "")
         return InvalidRecord(f"{structure} {name}", str(error))
+
+
+_SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
+"""Structure -> a field that only it has."""
 
 
 def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
@@ -142,20 +126,17 @@ def _count_record(
     """
     from_time, to_time = interval
     remote = cells.get("remoteqmgrorapp", "") if kind == "CHANNEL" else ""
-    return Record(
-        "observed_counts",
-        {
-            "qmgr": _required_cell(cells, "qmgr"),
-            "object_type": kind,
-            "object_name": name,
-            # A remote name that is blank or consists only of dots is unknown.
-            "remote_qmgr": "" if set(remote) <= _NO_NAME else remote,
-            "from_time": from_time,
-            "to_time": to_time,
-            "messages": messages,
-        },
-        ACCOUNTING,
-    )
+    values = {
+        "qmgr": _required_cell(cells, "qmgr"),
+        "object_type": kind,
+        "object_name": name,
+        # A remote name that is blank or consists only of dots is unknown.
+        "remote_qmgr": "" if set(remote) <= _NO_NAME else remote,
+        "from_time": from_time,
+        "to_time": to_time,
+        "messages": messages,
+    }
+    return Record("observed_counts", values, ACCOUNTING)
 
 
 def _read_interval(cells: Cells, begin_event: str, end_event: str) -> tuple[LocalTime, LocalTime]:

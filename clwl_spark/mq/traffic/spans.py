@@ -15,7 +15,9 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     hash_to_open_id,
+    json_object,
     json_objects,
+    with_errors,
 )
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Bind
 
@@ -38,14 +40,8 @@ def is_otlp_spans(document: Document) -> bool:
 
 def span_records(document: Document) -> Iterator[Record | RecordError]:
     """Yield the message and observed route rows, or an error, for each OpenTelemetry MQPUT span."""
-    for resource in json_objects(document["resourceSpans"]):
-        qmgr = otlp_attributes(resource.get("resource", {})).get("service.name")
-        for scope in json_objects(resource.get("scopeSpans", [])):
-            for span in json_objects(scope.get("spans", [])):
-                try:
-                    yield from _put_records(span, qmgr)
-                except RecordError as error:
-                    yield error
+    for resource, span in otlp_items(document, "Spans"):
+        yield from with_errors(_put_records(span, resource.get("service.name")))
 
 
 def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
@@ -64,8 +60,15 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
             "the OpenTelemetry span of a put is missing service.name or "
             "messaging.destination.name, so its queue manager or queue is unknown"
         )
-    route = _parse_route(fields)
+    route = _Route(
+        _inbound_channel(fields),
+        _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
+        _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
+        _text_or_none(fields.get(f"{_MQ}destination.transmission_queue")),
+    )
     client = fields.get("messaging.client.id")
+    # On a transmission queue, the message is wrapped in another one with its own MsgId.
+    original_id = fields.get(f"{_MQ}message.original_message_id") if route.xmitq else None
     put = {
         "qmgr": qmgr,
         "object_type": "TOPIC" if fields.get("messaging.destination.type") == "topic" else "QUEUE",
@@ -78,7 +81,7 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
         "inbound_channel": route.inbound_channel,
         "application": _application(fields, route),
         "put_time": otlp_time(span, "startTimeUnixNano", _NO_PUT_TIME),
-        "message_id": _message_id(fields, route),
+        "message_id": _parse_message_id(original_id or fields.get("messaging.message.id")),
     }
     reason = _parse_reason(fields.get(f"{_MQ}application.reason_code"))
     if reason == 0:
@@ -99,15 +102,6 @@ class _Route(NamedTuple):
     resolved_object: str | None
     dest_qmgr: str | None
     xmitq: str | None
-
-
-def _parse_route(fields: Document) -> _Route:
-    return _Route(
-        _inbound_channel(fields),
-        _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
-        _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
-        _text_or_none(fields.get(f"{_MQ}destination.transmission_queue")),
-    )
 
 
 def _object_qmgr(fields: Document, route: _Route, qmgr: str, name: str) -> str:
@@ -133,13 +127,6 @@ def _application(fields: Document, route: _Route) -> str | None:
     if route.xmitq:
         return None
     return _text_or_none(fields.get(f"{_MQ}message.put_appl_name"))
-
-
-def _message_id(fields: Document, route: _Route) -> bytes | None:
-    """Return the MsgId that the application's message has, or None if the span shows none."""
-    # On a transmission queue, the message is wrapped in another one with its own MsgId.
-    original_id = fields.get(f"{_MQ}message.original_message_id") if route.xmitq else None
-    return _parse_message_id(original_id or fields.get("messaging.message.id"))
 
 
 def _message_columns(span: Document, fields: Document, route: _Route) -> Document:
@@ -217,11 +204,8 @@ def _inbound_channel(fields: Document) -> str | None:
     is_initiator_itself = (
         not program or program.endswith("CHIN") or description.endswith("Channel Initiator")
     )
-    return (
-        channel
-        if (kind == "CHINIT" and is_initiator_itself) or CHANNEL_PROGRAM.search(program)
-        else None
-    )
+    is_channel = (kind == "CHINIT" and is_initiator_itself) or CHANNEL_PROGRAM.search(program)
+    return channel if is_channel else None
 
 
 def _is_reply(fields: Document, name: str) -> bool:
@@ -239,7 +223,7 @@ def _is_reply(fields: Document, name: str) -> bool:
 def otlp_attributes(owner: object) -> dict[str, Any]:
     """Return an OTLP object's attributes by key, unwrapped from their {type: value} form."""
     by_key: dict[str, Any] = {}
-    for pair in json_objects(owner.get("attributes", []) if isinstance(owner, dict) else []):
+    for pair in json_objects(json_object(owner).get("attributes")):
         value = pair.get("value")
         if isinstance(value, dict) and len(value) == 1:
             ((kind, content),) = value.items()
@@ -247,6 +231,15 @@ def otlp_attributes(owner: object) -> dict[str, Any]:
                 _int_if_possible(content) if kind == "intValue" else content
             )
     return by_key
+
+
+def otlp_items(document: Document, signal: str) -> Iterator[tuple[Document, Document]]:
+    """Yield each of a batch's "Spans" or "Metrics", after the attributes of its resource."""
+    for resource in json_objects(document[f"resource{signal}"]):
+        attributes = otlp_attributes(resource.get("resource"))
+        for scope in json_objects(resource.get(f"scope{signal}")):
+            for item in json_objects(scope.get(signal.lower())):
+                yield attributes, item
 
 
 def _int_if_possible(content: object) -> object:

@@ -86,7 +86,7 @@ def describe_file(path: Path, encoding: str | None) -> list[Document]:
             documents += describe_text(file, name, text)
     except (ArchiveError, EncodingError):
         # A damaged file must stop only its own capture, which raises this again when it is read.
-        return [Document(file, file, 0, Kind.FAILURE, _digest(file))]
+        return [Document(file, file, 0, Kind.FAILURE, text_digest(file))]
     return documents
 
 
@@ -100,10 +100,10 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
             part,
             _kind_of_dump(dump),
             # The comment marks after a dump belong to the header of the next one.
-            digest=_digest(dump.text.rstrip("* \r\n")),
+            digest=text_digest(dump.text.rstrip("* \r\n")),
             stamp=_latest([dump.generated])[0],
             qmgrs=dump.qmgrs,
-            method=dump.command and _digest(dump.command),
+            method=dump.command and text_digest(dump.command),
             has_footer=dump.has_footer,
             content=_digest_of_commands(dump.text),
         )
@@ -121,13 +121,13 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
     stamp, is_utc = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
     if kind == Kind.STATUS:
-        content = _digest(" ".join(_STATE.findall(upper_case)))
+        content = text_digest(" ".join(_STATE.findall(upper_case)))
         commands = " ".join(sorted({line.strip() for line in _ECHO.findall(upper_case)}))
-        method = commands and _digest(commands)
+        method = commands and text_digest(commands)
     else:
         content = _digest_of_commands(text)
     yield Document(
-        file, name, 0, kind, _digest(text), stamp, qmgrs, method, content=content, is_utc=is_utc
+        file, name, 0, kind, text_digest(text), stamp, qmgrs, method, content=content, is_utc=is_utc
     )
 
 
@@ -135,7 +135,7 @@ def _digest_of_commands(text: str) -> str:
     """Hash MQSC without its comments, except for those that date an object's last change."""
     # The text of a dump starts within a comment line.
     mark = "\n*" if text.startswith("Script generated") else "\n"
-    return _digest(_REMARK.sub("", mark + text).strip())
+    return text_digest(_REMARK.sub("", mark + text).strip())
 
 
 def _kind_of_dump(dump: Dump) -> Kind:
@@ -169,5 +169,5 @@ def _latest(stamps: Iterable[str]) -> tuple[str, bool]:
     return latest.isoformat(), is_utc
 
 
-def _digest(text: str) -> str:
+def text_digest(text: str) -> str:
     return xxhash.xxh3_64_hexdigest(text.encode(errors="replace"))

@@ -16,6 +16,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import cached_property
 from typing import Final
 
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.archive.documents import Document, Kind
 from clwl_spark.snapshots.archive.path_times import PathTime, path_time, without_times
 
@@ -109,6 +110,14 @@ class Entry:
         return self.words.issuperset(_WORD.findall(qmgr.upper()))
 
 
+def dumps_among(entries: Iterable[Entry]) -> list[Entry]:
+    return [entry for entry in entries if entry.subjects]
+
+
+def of_kind(entries: Iterable[Entry], kind: Kind) -> list[Entry]:
+    return [entry for entry in entries if entry.document.kind == kind]
+
+
 @dataclass(eq=False)
 class Capture:
     """The documents of one run of a backup.
@@ -150,17 +159,16 @@ class Capture:
 
     def lapsed_dumps(self, max_lag: timedelta) -> list[Entry]:
         """Return the carried dumps that are older than the newest by more than `max_lag`."""
-        dumps = [entry for entry in (*self.dumps, *self.carried) if entry.subjects]
-        newest = max((dump.time for dump in dumps), default=self.time)
-        return [dump for dump in self.carried if dump.subjects and newest - dump.time > max_lag]
+        carried = dumps_among(self.carried)
+        newest = max(
+            (dump.time for dump in (*dumps_among(self.dumps), *carried)), default=self.time
+        )
+        return [dump for dump in carried if newest - dump.time > max_lag]
 
 
 def _status_series(entries: Iterable[Entry]) -> Iterable[list[Entry]]:
-    series = defaultdict(list)
-    for entry in entries:
-        if entry.document.kind == Kind.STATUS and entry.is_dated:
-            series[entry.series].append(entry)
-    return series.values()
+    dated = [entry for entry in of_kind(entries, Kind.STATUS) if entry.is_dated]
+    return group_by(dated, lambda entry: entry.series).values()
 
 
 def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> list[Entry]:
@@ -174,13 +182,12 @@ def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> lis
 
     dated = [entry for entry in entries if entry.is_dated]
     dumped: set[str] = set()
-    for entry in dated:
-        if entry.document.kind == Kind.DUMP:
-            entry.subjects = entry.document.qmgrs or (without_times(entry.path),)
-            dumped.update(entry.subjects)
+    for entry in of_kind(dated, Kind.DUMP):
+        entry.subjects = entry.document.qmgrs or (without_times(entry.path),)
+        dumped.update(entry.subjects)
     # A site can also dump each type of object by itself.
-    for entry in dated:
-        if entry.document.kind == Kind.FILTERED_DUMP and dumped.isdisjoint(entry.document.qmgrs):
+    for entry in of_kind(dated, Kind.FILTERED_DUMP):
+        if dumped.isdisjoint(entry.document.qmgrs):
             entry.subjects = (entry.document.method + "".join(entry.document.qmgrs),)
     if len(_split(entries, timedelta.max)) <= 1:
         _mark_series_without_headers(dated)
@@ -190,11 +197,10 @@ def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> lis
 def _mark_series_without_headers(entries: Sequence[Entry]) -> None:
     """Take the files that differ only in their time for dumps, if they list the same objects."""
     by_name = defaultdict(list)
-    for entry in entries:
-        if entry.document.kind == Kind.DEFINITIONS:
-            qmgrs = entry.document.qmgrs
-            name = without_times(entry.path.rpartition("/")[2] if qmgrs else entry.path)
-            by_name[name + "".join(qmgrs)].append(entry)
+    for entry in of_kind(entries, Kind.DEFINITIONS):
+        qmgrs = entry.document.qmgrs
+        name = without_times(entry.path.rpartition("/")[2] if qmgrs else entry.path)
+        by_name[name + "".join(qmgrs)].append(entry)
     for name, series in by_name.items():
         methods = [entry.document.method for entry in series if entry.document.method]
         if len(set(methods)) < len(methods):
@@ -235,12 +241,15 @@ def _split(entries: Iterable[Entry], max_lag: timedelta) -> list[Capture]:
     groups: list[list[Entry]] = []
     current: list[Entry] = []
     positions: dict[str, list[int]] = defaultdict(list)
-    dumps = sorted((entry for entry in entries if entry.subjects), key=lambda entry: entry.time)
-    for dump in dumps:
+    for dump in sorted(dumps_among(entries), key=lambda entry: entry.time):
         current.append(dump)
         last = len(current) - 1
-        earlier = [at for subject in dump.subjects for at in positions[subject]]
-        repeated = [at for at in earlier if _is_of_next_run(dump, current[at])]
+        repeated = [
+            at
+            for subject in dump.subjects
+            for at in positions[subject]
+            if _is_of_next_run(dump, current[at])
+        ]
 
         cut = 0
         if repeated:
@@ -298,7 +307,7 @@ def _add_companions(
 ) -> list[Entry]:
     """Add the documents that are not dumps to the captures; return those that belong to none."""
     finder = _CaptureFinder(captures, max_lag)
-    dump_digests = {entry.document.digest for entry in entries if entry.subjects}
+    dump_digests = {dump.document.digest for dump in dumps_among(entries)}
     without_dumps = defaultdict(list)
     undated = []
     for entry in entries:
@@ -329,11 +338,8 @@ class _CaptureFinder:
         self._max_lag = max_lag
         self._capture_of = {dump: capture for capture in captures for dump in capture.dumps}
         self._dumps = list(self._capture_of)
-        self._by_folder = defaultdict(list)
-        self._by_day = defaultdict(list)
-        for dump in self._dumps:
-            self._by_folder[dump.folder].append(dump)
-            self._by_day[dump.day].append(dump)
+        self._by_folder = group_by(self._dumps, lambda dump: dump.folder)
+        self._by_day = group_by(self._dumps, lambda dump: dump.day)
         self._capture_of_folder = {
             folder: self._common_capture(dumps) for folder, dumps in self._by_folder.items()
         }
@@ -348,10 +354,9 @@ class _CaptureFinder:
         if nearest and abs(nearest.time - entry.time) <= _ONE_RUN:
             return self._capture_of[nearest]
 
-        candidates = self._by_day[entry.day] if entry.path_time else self._dumps
-        shared_words = {dump: len(dump.words & entry.words) for dump in candidates}
-        most = max(shared_words.values(), default=0)
-        similar = [dump for dump in candidates if shared_words[dump] == most]
+        candidates = self._by_day.get(entry.day, []) if entry.path_time else self._dumps
+        by_shared_words = group_by(candidates, lambda dump: len(dump.words & entry.words))
+        similar = by_shared_words.get(max(by_shared_words, default=0), [])
         of_path = self._common_capture(similar)
         if of_path:
             return of_path
@@ -374,7 +379,7 @@ def _carry_dumps(captures: Sequence[Capture], max_lag: timedelta) -> None:
     """Give each capture the last dump of the queue managers that it lacks."""
     last_seen: dict[str, tuple[Entry, Capture]] = {}
     for capture in captures:
-        failures = [entry for entry in capture.companions if entry.document.kind == Kind.FAILURE]
+        failures = of_kind(capture.companions, Kind.FAILURE)
         renewed = {dump.series for dump in capture.dumps}
         for subject in sorted(last_seen.keys() - capture.subjects):
             dump, earlier = last_seen[subject]

@@ -9,8 +9,16 @@ from typing import Final
 
 from clwl_spark.errors import first_names
 from clwl_spark.mq.read.records import UNDATED_DUMP, PassedOver, Reject
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.archive.documents import LIST_OF_QUEUES, Document, Kind, describe_file
-from clwl_spark.snapshots.archive.grouping import Capture, Entry, as_entries, group_captures
+from clwl_spark.snapshots.archive.grouping import (
+    Capture,
+    Entry,
+    as_entries,
+    dumps_among,
+    group_captures,
+    of_kind,
+)
 from clwl_spark.snapshots.input_files import Sources, file_environments
 from clwl_spark.spark.filesystem.locations import source_name
 
@@ -23,7 +31,7 @@ def archive_entries(
 ) -> list[Entry]:
     """Prepare documents for grouping. The dumps of dev and prod are not each other's history."""
     entries = as_entries(documents, zone)
-    dumps = [entry for entry in entries if entry.subjects]
+    dumps = dumps_among(entries)
     environments = file_environments([dump.document.name for dump in dumps], sources)
     by_subject = defaultdict(set)
     for dump in dumps:
@@ -36,16 +44,12 @@ def archive_entries(
 
 
 def capture_sources(sources: Sources, capture: Capture) -> Sources:
-    """Limit an archive's files to those of one capture."""
     entries = [*capture.used, *capture.carried, *capture.undated]
     why = "the same status was also saved closer to the time of the dumps"
     skipped = [PassedOver(entry.document.name, why) for entry in capture.spare_statuses]
 
     notes = []
-    statuses = [
-        entry.document.name for entry in capture.undated if entry.document.kind == Kind.STATUS
-    ]
-    if statuses:
+    if statuses := [entry.document.name for entry in of_kind(capture.undated, Kind.STATUS)]:
         notes.append(
             f"no time in the text or path of {first_names(statuses)} shows which dumps it belongs "
             "to, so its status counts only for the newest"
@@ -99,7 +103,7 @@ def newest_among(sources: Sources, entries: Sequence[Entry], *, skips_cut_dumps:
     ]
     if len(captures) > 1:
         newest = captures[-1]
-        dumps = [entry for entry in (*newest.dumps, *newest.carried) if entry.subjects]
+        dumps = dumps_among([*newest.dumps, *newest.carried])
         days = sorted({str(dump.time.date()) for dump in dumps})
         period = days[0] if len(days) == 1 else f"{days[0]} to {days[-1]}"
         notes.append(
@@ -113,11 +117,8 @@ def newest_among(sources: Sources, entries: Sequence[Entry], *, skips_cut_dumps:
 
 def _cut_dumps(entries: Sequence[Entry]) -> Iterator[Entry]:
     """Yield the dumps that lack a footer, and follow their queue manager's last one with it."""
-    by_subject = defaultdict(list)
-    for entry in sorted(entries, key=lambda entry: entry.time):
-        if entry.subjects:
-            by_subject[entry.subjects].append(entry)
-    for dumps in by_subject.values():
+    in_order = sorted(dumps_among(entries), key=lambda dump: dump.time)
+    for dumps in group_by(in_order, lambda dump: dump.subjects).values():
         whole = [dump for dump in dumps if dump.document.has_footer]
         if not whole:
             continue
@@ -143,8 +144,9 @@ def merged_dumps(entries: Sequence[Entry]) -> tuple[Reject, ...]:
     for (subject, method), names in versions.items():
         # With rotated files, only the older ones have a date. `latest` is a copy of one of them.
         qmgrs = subject if isinstance(subject, tuple) else ()
-        older = [each for each in dated if each.qmgrs == qmgrs and each.method == method]
-        series = {each.digest: each.name for each in older}
+        series = {
+            each.digest: each.name for each in dated if (each.qmgrs, each.method) == (qmgrs, method)
+        }
         if series.keys().isdisjoint(names):
             names.update(series)
         if len(names) > 1:

@@ -29,6 +29,7 @@ from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.read.captures import with_refusals
 from clwl_spark.mq.read.records import CommandFailure, RefusedDisplay, ScriptCommand
 from clwl_spark.mq.text.parsers import load_json
+from clwl_spark.rows import without_keys
 from clwl_spark.snapshots.collect.inventory import Target
 from clwl_spark.spark.filesystem.locations import HIDDEN
 from clwl_spark.version import __version__
@@ -81,13 +82,12 @@ def display_script() -> str:
         *REQUIRED,
         QUEUE_STATUS,
         "* Leave out the rest on z/OS, and APSTATUS before MQ 9.1.3.",
-        *(command for command in OPTIONAL if command != QUEUE_STATUS),
+        *without_keys(OPTIONAL, [QUEUE_STATUS]),
     ]
     return "\n".join(lines) + "\n"
 
 
 def commands_for(qmgr_reply: Reply) -> Sequence[str]:
-    """Return the DISPLAY commands that a queue manager supports, from its DISPLAY QMGR reply."""
     text = " ".join(output_lines(qmgr_reply))
     is_zos = text.lstrip().startswith("CSQ")
     if is_zos:
@@ -101,7 +101,6 @@ def commands_for(qmgr_reply: Reply) -> Sequence[str]:
 
 
 def output_lines(reply: Reply) -> Iterator[str]:
-    """Yield the lines of MQSC output in a reply of MQ's REST API."""
     for item in reply["commandResponse"]:
         yield from item.get("text", ())
 
@@ -291,7 +290,7 @@ class Client:
         data = self._request("POST", path, body)
         try:
             reply = load_json(data)
-            items = [_parse_reply_item(item) for item in reply["commandResponse"]]
+            items = list(map(_parse_reply_item, reply["commandResponse"]))
             codes = {key: int(reply[key]) for key in ("overallCompletionCode", "overallReasonCode")}
         except (ValueError, LookupError, TypeError, OverflowError):
             reason = "the reply is not MQSC output; check that the URL is that of an mqweb server"
@@ -348,7 +347,6 @@ class Client:
         return bytes(data)
 
     def _timeout_error(self) -> RequestError:
-        """Build the retryable error for an mqweb server that did not reply in time."""
         return RequestError(
             f"the mqweb server did not reply within {self._limits.timeout:g} seconds. Check the "
             "server, or increase --timeout",
@@ -422,11 +420,10 @@ def _parse_reply_item(item: dict[str, Any]) -> dict[str, Any]:
     # Only a command that failed may come without output.
     text = item.get("text", []) if codes["completionCode"] else item["text"]
     lines = [text] if isinstance(text, str) else text
-    return {**codes, "text": [without_passwords(line) for line in lines]}
+    return {**codes, "text": list(map(without_passwords, lines))}
 
 
 def _causes(error: BaseException | None) -> Iterator[BaseException]:
-    """Yield an exception, followed by the chain of its causes."""
     while error is not None:
         yield error
         error = error.__cause__ or error.__context__
@@ -468,7 +465,11 @@ class Login:
             except RequestError as error:
                 if error.status != HTTPStatus.UNAUTHORIZED or not self._password:
                     raise
-                self._record_rejection(urlsplit(url).netloc)
+                server = urlsplit(url).netloc
+                self._rejected_by = server
+                self._file.touch(mode=0o600)
+                with self._file.open("a") as file:
+                    file.write(f"{self._fingerprint()}{server}\n")
                 raise RequestError(f"{error} {self._remedy()}") from None
             self._is_accepted = True
 
@@ -481,12 +482,6 @@ class Login:
             if line.startswith(fingerprint):
                 return line.removeprefix(fingerprint)
         return ""
-
-    def _record_rejection(self, server: str) -> None:
-        self._rejected_by = server
-        self._file.touch(mode=0o600)
-        with self._file.open("a") as file:
-            file.write(f"{self._fingerprint()}{server}\n")
 
     @contextmanager
     def _one_at_a_time(self, url: str) -> Iterator[None]:
@@ -506,7 +501,6 @@ class Login:
         yield
 
     def _remedy(self) -> str:
-        """Return the sentence that tells the user how to try the password again."""
         return (
             f"To avoid locking the account {self._user}, clwl no longer sends this password. "
             f"Change it, or delete {self._file} to try it again"

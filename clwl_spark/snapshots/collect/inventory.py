@@ -17,6 +17,7 @@ import yaml
 from clwl_spark.errors import InputError, did_you_mean
 from clwl_spark.mq.text.parsers import YamlError, load_yaml
 from clwl_spark.mq.text.small_files import read_small_text
+from clwl_spark.rows import without_keys
 
 _LIST: Final = "queue_managers"
 _SECRETS: Final = ("password", "key_password")
@@ -26,14 +27,9 @@ _SHARED_KEYS: Final = (
     *(f"{secret}_{source}" for secret in _SECRETS for source in ("env", "file")),
 )  # fmt: skip
 _AUTH: Final = ("basic", "token", "certificate")
-_BOOLEANS: Final = {
-    "true": True,
-    "yes": True,
-    "on": True,
-    "false": False,
-    "no": False,
-    "off": False,
-}
+_BOOLEANS: Final = dict.fromkeys(("true", "yes", "on"), True) | dict.fromkeys(
+    ("false", "no", "off"), False
+)
 _NAME: Final = re.compile(r"[A-Za-z0-9._/%]{1,48}")
 _PASSWORD_KEY: Final = re.compile(r"""(?i)^[^#]*?\b(?:key_)?(?:password|passwd|pwd)["']?\s*[:=]""")
 _NO_PASSWORDS: Final = "the inventory must not contain passwords; use password_env or password_file"
@@ -232,7 +228,13 @@ class _Reader:
         if variable and file:
             raise self._error(entry[f"{key}_env"], f"specify only one of {key}_env and {key}_file")
         if variable:
-            return self._secret_from_variable(variable.strip("${}"), entry[f"{key}_env"])
+            name = variable.strip("${}")
+            if not os.environ.get(name):
+                # What does not look like a variable's name may be the password itself.
+                shown = name if re.fullmatch(r"[A-Z][A-Z0-9]*_\w+", name) else "named here"
+                problem = f"the environment variable {shown} is not set; set it to the password"
+                raise self._error(entry[f"{key}_env"], problem)
+            return os.environ[name].rstrip("\r\n")
         if not file:
             return ""
         try:
@@ -247,15 +249,6 @@ class _Reader:
                 "permissions",
             ) from None
         return text.rstrip("\r\n")
-
-    def _secret_from_variable(self, variable: str, node: yaml.Node) -> str:
-        """Read a password from an environment variable; raise `InputError` if it is not set."""
-        if not os.environ.get(variable):
-            # What does not look like a variable's name may be the password itself.
-            shown = variable if re.fullmatch(r"[A-Z][A-Z0-9]*_\w+", variable) else "named here"
-            problem = f"the environment variable {shown} is not set; set it to the password"
-            raise self._error(node, problem)
-        return os.environ[variable].rstrip("\r\n")
 
     def _tls_context(self, entry: _Entry) -> ssl.SSLContext:
         """Return the cached TLS context for a queue manager's CA file and client certificate."""
@@ -353,7 +346,6 @@ class _Reader:
         return entry
 
     def _error(self, node: yaml.Node, problem: str) -> InputError:
-        """Build an `InputError` that names the inventory file and a YAML node's line."""
         return InputError(f"{self.path}:{node.start_mark.line + 1}: {problem}")
 
 
@@ -375,6 +367,6 @@ def _merge_entries(*entries: _Entry) -> _Entry:
         for secret in _SECRETS:
             sources = {f"{secret}_env", f"{secret}_file"}
             if sources & entry.keys():
-                merged = {key: node for key, node in merged.items() if key not in sources}
+                merged = without_keys(merged, sources)
         merged |= entry
     return merged

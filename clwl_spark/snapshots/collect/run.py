@@ -35,6 +35,7 @@ from clwl_spark.mq.read.dumps import LAST_KNOWN
 from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.rest import FAILED, GAP
 from clwl_spark.mq.read.texts import parse_file
+from clwl_spark.rows import without_keys
 from clwl_spark.snapshots.collect import client
 from clwl_spark.snapshots.collect.client import Client, CollectLimits, Login, RequestError
 from clwl_spark.snapshots.collect.inventory import Target
@@ -46,8 +47,7 @@ _DYNAMIC: Final = re.compile(r"\bDEFTYPE\((?:TEMP|PERM|SHARE)DYN\s*\)")
 
 def dynamic_queues(lines: Iterable[str]) -> set[str]:
     """Find the dynamic queues in the output of DISPLAY QUEUE, such as mqweb's own reply queues."""
-    matches = (_QUEUE.search(line) for line in lines if _DYNAMIC.search(line))
-    return {match[1] for match in matches if match}
+    return {name[1] for line in lines if _DYNAMIC.search(line) and (name := _QUEUE.search(line))}
 
 
 def state_digest(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
@@ -75,8 +75,7 @@ def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Ite
                 yield "balanced", values["applname"], values["balanced"]
         elif row.table != "queue_status":
             ignored = (*_IGNORED_COLUMNS, *columns_with_role(row.table, Role.COUNT))
-            lasting = [(column, value) for column, value in values.items() if column not in ignored]
-            yield row.table, sorted(lasting)
+            yield row.table, sorted(without_keys(values, ignored).items())
         elif values["ipprocs"] == 0 and not name.startswith("SYSTEM."):
             yield "no reader", name, bool(values["curdepth"])
 
@@ -244,7 +243,15 @@ def collect_replies(
     """
     started = datetime.now(UTC)
     names = file_names([target.name for target in targets])
-    _warn_if_unverified(targets)
+    unverified = [target.name for target in targets if target.tls.verify_mode == ssl.CERT_NONE]
+    if unverified:
+        why = (
+            "the TLS certificates of these queue managers are not checked, so credentials could "
+            "be intercepted. In the inventory file, replace `verify: false` with ca_file"
+        )
+        structlog.get_logger().warning(
+            "TLS is not verified", qmgrs=first_names(unverified), why=why
+        )
     with hidden_folder(out) as hidden, warnings.catch_warnings():
         warnings.simplefilter("ignore", InsecureRequestWarning)
         credentials = {(target.user, target.password) for target in targets}
@@ -260,18 +267,6 @@ def collect_replies(
         else:
             digest = hash_texts(f"{result.qmgr} {result.digest}" for result in results)
         return Replies(publish_folder(hidden, started, digest), started, digest, results)
-
-
-def _warn_if_unverified(targets: Sequence[Target]) -> None:
-    unverified = [target.name for target in targets if target.tls.verify_mode == ssl.CERT_NONE]
-    if unverified:
-        why = (
-            "the TLS certificates of these queue managers are not checked, so credentials could "
-            "be intercepted. In the inventory file, replace `verify: false` with ca_file"
-        )
-        structlog.get_logger().warning(
-            "TLS is not verified", qmgrs=first_names(unverified), why=why
-        )
 
 
 @dataclass(slots=True)
@@ -430,8 +425,11 @@ class _Visit:
         name = self._target.name
         save_records(self._path, self._records)
         rows = read_saved_rows(self._path)
-        qmgr_rows = [row.values for row in rows if row.table == "queue_managers"]
-        defined_qmgrs = [row["qmgr"] for row in qmgr_rows if row["observer"] == "*"]
+        defined_qmgrs = [
+            row.values["qmgr"]
+            for row in rows
+            if row.table == "queue_managers" and row.values["observer"] == "*"
+        ]
         if defined_qmgrs != [name]:
             return self.give_up(f"the reply to {client.QMGR} does not show {name}")
         queues = next(
@@ -439,9 +437,10 @@ class _Visit:
         )
         digest = state_digest(rows, dynamic_queues(client.output_lines(queues)))
         self._records = []  # They are saved, and can be large.
-        own_rows = [row.values for row in rows if row.values.get("qmgr") == name]
         clusters = frozenset(
-            str(row["cluster"]) for row in own_rows if row.get("qmtype") == "REPOS"
+            str(row.values["cluster"])
+            for row in rows
+            if (row.values.get("qmgr"), row.values.get("qmtype")) == (name, "REPOS")
         )
         return QmgrResult(
             name,
