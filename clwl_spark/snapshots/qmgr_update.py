@@ -441,22 +441,14 @@ def _with_remote_qmgrs(
     }
     if not channels:
         return list(rows)
-    receivers = [
-        row
-        for key, row in updated.rows.items()
-        if key.table == CLUSTER_CHANNELS.name and row[c.CHANNEL] in channels
-    ]
+    receivers = [row.values for row in rows if row.table == CLUSTER_CHANNELS.name]
+    receivers += rows_of(updated.rows, CLUSTER_CHANNELS.name).values()
     receivers += [
         {c.OBSERVER: DEFAULT_OBSERVER, c.CHANNEL: channel, c.QMGR: qmgr}
         for channel in sorted(channels & receiver_owners.keys())
         for qmgr in receiver_owners[channel]
     ]
-    # `fill_remote_qmgrs` looks for receivers among its rows, so add them and cut them off again.
-    receiver_rows = [
-        SourcedRow(CLUSTER_CHANNELS.name, dict(values), _FROM_SNAPSHOT, 0) for values in receivers
-    ]
-    filled = list(fill_remote_qmgrs([*rows, *receiver_rows]))
-    return filled[: len(rows)]
+    return list(fill_remote_qmgrs(rows, receivers))
 
 
 def _target_keys(updated: UpdatedRows, row: SourcedRow) -> list[tuple[RowKey, Row]]:

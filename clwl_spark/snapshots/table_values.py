@@ -208,8 +208,7 @@ def complete_snapshot(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     if not (status and channels and pc.any(pc.equal(status[c.REMOTE_QMGR], "")).as_py()):
         return dict(tables)
     rows = [SourcedRow(CHANNEL_STATUS.name, row, "", 0) for row in status.to_pylist()]
-    rows += [SourcedRow(CLUSTER_CHANNELS.name, row, "", 0) for row in channels.to_pylist()]
-    filled = [row.values for row in fill_remote_qmgrs(rows) if row.table == CHANNEL_STATUS.name]
+    filled = [row.values for row in fill_remote_qmgrs(rows, channels.to_pylist())]
     # If another row names the same partner, that one is about the instance that has connected.
     connected = [row for row in status.to_pylist() if row[c.REMOTE_QMGR]]
     by_key = {tuple(map(row.get, CHANNEL_STATUS.keys)): row for row in (*filled, *connected)}

@@ -165,6 +165,14 @@ def test_the_end_of_a_channel_that_status_leaves_blank_is_that_of_other_texts(wo
     assert (row["status"], row["remote_qmgr"]) == ("STOPPED", "QM2")
 
 
+def test_a_status_with_several_possible_ends_displaces_no_other_status(world):
+    world.owners = {"TO.QM2": {"QM2": "", "QM3": ""}}
+    stopped = status("QM4", "STOPPED", "X.Q").replace("TO.QM2", "TO.QM4")
+    world.read(status(" ", "RETRYING", "X.Q") + stopped)
+    statuses = {x["remote_qmgr"]: x["status"] for x in world.table("channel_status")}
+    assert statuses == {"QM2": "RETRYING", "QM3": "RETRYING", "QM4": "STOPPED"}
+
+
 def dated(rank, date, time="10.00.00"):
     """A dump's definition, with when it was altered in its comments."""
     return (

@@ -10,7 +10,7 @@ Source: CONTRACT, 6, 8 and 11.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from functools import partial
@@ -46,7 +46,7 @@ from clwl_spark.mq.read.security import authority_rows, rule_rows
 from clwl_spark.mq.read.state import action_name, apply_deferred_commands, statement_reject
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.syntax import unquote_list, unquote_value
-from clwl_spark.rows import only_keys, without_empty, without_keys
+from clwl_spark.rows import Row, only_keys, without_empty, without_keys
 
 Namelists = Mapping[str, list[str]]
 
@@ -499,7 +499,7 @@ def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> l
     ]
 
 
-def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
+def fill_remote_qmgrs(rows: Sequence[SourcedRow], receivers: Iterable[Row]) -> Iterator[SourcedRow]:
     """Yield the rows, filling in the remote queue manager where a CLUSSDR's status lacks it.
 
     MQ shows RQMNAME only after the channel's first contact. It is the other queue manager that has
@@ -508,10 +508,8 @@ def fill_remote_qmgrs(rows: Sequence[SourcedRow]) -> Iterator[SourcedRow]:
     """
     # (observer, channel name) -> the queue managers that have a CLUSRCVR of that name.
     owners: dict[tuple[object, object], set[object]] = {}
-    for row in rows:
-        if row.table == "cluster_channels":
-            key = (row.values["observer"], row.values["channel"])
-            owners.setdefault(key, set()).add(row.values["qmgr"])
+    for receiver in receivers:
+        owners.setdefault((receiver["observer"], receiver["channel"]), set()).add(receiver["qmgr"])
     connected = {
         (row.values["qmgr"], row.values["channel"], row.values["remote_qmgr"])
         for row in rows
