@@ -82,9 +82,9 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
     next_ids = to_arrow(_next_ids(all_opens, closes))
     for number in next_ids[_FILE].unique().to_pylist():
         file = call_files[number]
-        next_ids = next_ids.filter(pc.field(_FILE) == number)
+        of_file = next_ids.filter(pc.field(_FILE) == number)
         puts = file.rows[MESSAGES.name]
-        parts = (_with_next_ids(part, next_ids) for _, part in table_slices(puts))
+        parts = (_with_next_ids(part, of_file) for _, part in table_slices(puts))
         file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
 
 
