@@ -6,7 +6,7 @@ The *changes* are the results that have changed since the last job's verdict.
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 
 from clwl_spark.lakehouse.context import Context
@@ -67,7 +67,7 @@ def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
         result = _store_input(context, settings)
         if context.lake.exists(MESSAGES.name):
             result = _update_results(context, settings, result)
-            # The keys of the puts that the verdict leaves out are kept for all of these steps.
+            # These steps share the period's counts, and the keys of the puts that are left out.
             with releasing():
                 result = _check_results(context, settings, result)
     result = with_failed_steps(result)
@@ -122,7 +122,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         changes, judged = _puts_to_judge(context, settings, result)
 
     # The summary comes before the gates, which read its stored doubts.
-    with _step(context, "summary") as current:
+    with _step(context, "summary", frees_rows=False) as current:
         snapshot_id = result.ingest.snapshot_id if result.ingest else None
         summary = summarize(current, judged, changes, snapshot_id)
         moves = choice_changes_of_job(current, judged.span, changes.found_after)
@@ -148,7 +148,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     checked = context if is_whole_lake else judged.select(context)
     # If the input was rejected and there is no period, the gates would check other jobs' puts.
     if is_whole_lake or judged.times or not result.load_error:
-        with _step(checked, "validate outcomes") as current:
+        with _step(checked, "validate outcomes", frees_rows=False) as current:
             gates = validate_job_outcomes(current, settings, result.load)
         result = replace(result, validate_outcomes=gates)
     with _step(checked, "report") as current:
@@ -190,7 +190,7 @@ def mark_reported(context: Context, result: DailyResult) -> None:
 
 
 @contextmanager
-def _step(context: Context, name: str) -> Iterator[Context]:
+def _step(context: Context, name: str, *, frees_rows: bool = True) -> Iterator[Context]:
     """Report a step's progress and Spark jobs under its name, and then free its cached rows."""
 
     def progress(stage: str, done: int, total: int) -> None:
@@ -199,5 +199,6 @@ def _step(context: Context, name: str) -> Iterator[Context]:
     # A step must see what other writers have committed since the previous one.
     context.lake.look_again()
     spark = context.source.spark
-    with queries_released(spark), releasing(), jobs_named(spark, f"clwl daily: {name}"):
+    rows = releasing() if frees_rows else nullcontext()
+    with queries_released(spark), rows, jobs_named(spark, f"clwl daily: {name}"):
         yield replace(context, progress=progress)

@@ -76,7 +76,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     """Compact and vacuum the lake's Delta tables, after deleting rows before --expire-before."""
     import structlog
 
-    from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+    from clwl_spark.lakehouse.derived import refresh_endings
     from clwl_spark.lakehouse.maintenance import compaction
     from clwl_spark.lakehouse.maintenance.compaction import parse_keep
     from clwl_spark.lakehouse.maintenance.expiry import expire, parse_expiry
@@ -94,7 +94,7 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
         zones.remember(lake)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)
     if not dry_run:
-        refresh(Inputs.of(context), Derived.ENDINGS)
+        refresh_endings(lake, context.settings.exit)
     removed = remove_replaced(lake, dry_run=dry_run)
     done = compaction.maintain(
         lake, parse_keep(keep), dry_run=dry_run, on_progress=context.progress

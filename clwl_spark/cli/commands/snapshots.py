@@ -54,7 +54,7 @@ class SnapshotList:
 
 def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
     """Delete the --drop snapshot, if given, and list the lake's snapshots with row counts."""
-    from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+    from clwl_spark.lakehouse.derived import apply_events
     from clwl_spark.lakehouse.ingest.drop import drop_snapshot
     from clwl_spark.lakehouse.ingest.gaps import GapPolicy
     from clwl_spark.lakehouse.ingest.later_captures import renew_kept_statuses
@@ -67,7 +67,7 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
         return SnapshotList(list_snapshots(context.lake))
     based_on_dropped = drop_snapshot(context.lake, options.drop)
     renew_kept_statuses(context.lake, GapPolicy.of(context.settings, (), ()))
-    refresh(Inputs.of(context), Derived.TIMELINES)
+    apply_events(context.lake)
     return SnapshotList(list_snapshots(context.lake), based_on_dropped, stale_causes(context.lake))
 
 

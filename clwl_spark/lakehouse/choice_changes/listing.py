@@ -19,13 +19,15 @@ from clwl_spark.lakehouse.views.choices import stored_paths
 from clwl_spark.lakehouse.views.frames import open_views_over
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.routing.paths.put_plans import PutPlan, candidate_order, plan_requests
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.routing.links.hops import load_plans
+from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOTS
+from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 
@@ -99,10 +101,9 @@ class ChoiceChange:
         queues = join_names(self.queues)
         if not self.messages:
             return f"{self.text} {times}. It changed the choice for {queues}, but moved no message."
-        noun = "message" if self.messages == 1 else "messages"
         lost = join_names(host or "no host" for host in self.lost)
         gained = join_names(host or "no host" for host in self.gained)
-        moved = f"{self.messages:,} {noun} for {queues} from {lost} to {gained}"
+        moved = f"{counted(self.messages, 'message')} for {queues} from {lost} to {gained}"
         return f"{self.text} {times}. It moved {moved}."
 
     def to_json(self) -> Row:
@@ -234,7 +235,7 @@ def _read_choosers(lake: Lake, heads: Sequence[SnapshotHead], sender: str | None
     rows = [
         row for row in rows if row[c.SNAPSHOT_ID] in positions and sender in (None, row["sender"])
     ]
-    plans = _stored_plans(lake, sorted({row[c.PLAN_ID] for row in rows} - {None}))
+    plans = load_plans(lake, sorted({row[c.PLAN_ID] for row in rows} - {None}))
 
     choosers: dict[Request, _Chooser] = {}
     for row in rows:
@@ -248,16 +249,6 @@ def _read_choosers(lake: Lake, heads: Sequence[SnapshotHead], sender: str | None
             chooser.plans[position] = plan
             chooser.names.add(plan.plan[c.RESOLVED_OBJECT] or put.object_name)
     return [chooser for chooser in choosers.values() if chooser.plans]
-
-
-def _stored_plans(lake: Lake, plan_ids: Sequence[int]) -> dict[int, PutPlan]:
-    candidates = defaultdict(list)
-    for row in lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids).to_pylist():
-        candidates[row[c.PLAN_ID]].append(row)
-    return {
-        plan[c.PLAN_ID]: PutPlan(plan, sorted(candidates[plan[c.PLAN_ID]], key=candidate_order), ())
-        for plan in lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids).to_pylist()
-    }
 
 
 def _add_missing_plans(

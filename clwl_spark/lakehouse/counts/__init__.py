@@ -5,8 +5,5 @@
 messages that waited to the paths that they really take. `reading` returns the counts, completed
 from the detail where necessary.
 
-A bucket is the ten minutes that one row of counts covers. The detail is the rows per message.
-
-A *bucket* is the ten minutes that one row of counts covers, and the *detail* is the rows per
-message.
+A *bucket* is the ten minutes that one row of counts covers. The *detail* is the rows per message.
 """

@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.counts.reading import TOTAL_TIMES, Counts, weighted_co
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, End
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import ending_rows
@@ -40,7 +41,7 @@ from clwl_spark.routing.paths.verdicts import (
 )
 from clwl_spark.routing.plans.class_counts import Collect
 from clwl_spark.routing.plans.classes import COUNT
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.tables import HOP_ENDINGS, HOPS
@@ -121,8 +122,7 @@ def format_seconds(seconds: float) -> str:
     for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
         if seconds >= 2 * unit_seconds:
             return f"{math.ceil(seconds / unit_seconds):,} {unit}"
-    whole_seconds = math.ceil(seconds)
-    return "1 second" if whole_seconds == 1 else f"{whole_seconds:,} seconds"
+    return counted(math.ceil(seconds), "second")
 
 
 @dataclass(frozen=True)
@@ -166,13 +166,11 @@ class DispositionCounts:
         arrived = sum(
             count for ending, count in self.endings if ending.has_arrived and not ending.is_harm
         )
-        # Waiting counts as harm too, so it is subtracted to give the failures.
-        harmed = sum(count for ending, count in self.endings if ending.is_harm)
         return {
             "arrived": round(arrived, 6),
             "arrived_late": self.delays.messages,
             "waiting": waiting,
-            "failed": round(harmed - waiting, 6),
+            "failed": round(self.harmed - waiting, 6),
         }
 
     @cached_property
@@ -195,14 +193,10 @@ class DispositionCounts:
     @property
     def totals(self) -> dict[Disposition, float]:
         """The number of messages for each final disposition that occurs, such as DELIVERED."""
-        totals = {}
-        for disposition in Disposition:
-            total = sum(
-                count for ending, count in self.endings if ending.disposition == disposition
-            )
-            if total:
-                totals[disposition] = round(total, 6)
-        return totals
+        totals = dict.fromkeys(Disposition, 0.0)
+        for ending, count in self.endings:
+            totals[ending.disposition] += count
+        return {disposition: round(total, 6) for disposition, total in totals.items() if total}
 
     @property
     def assessment(self) -> Assessment:
@@ -265,9 +259,8 @@ class DispositionCounts:
         """Report how many messages wait and fail, such as "3 of 9 messages do not arrive"."""
         progress = self.progress
         if not progress["waiting"]:
-            harmed = sum(count for ending, count in self.problems if ending.is_harm)
             verb = "are not expected to arrive" if self.is_expected else "do not arrive"
-            return f"{format_amount(harmed)} of {total} messages {verb}"
+            return f"{format_amount(self.harmed)} of {total} messages {verb}"
         verb = "are expected to wait" if self.is_expected else "are still waiting"
         text = f"{format_amount(progress['waiting'])} of {total} messages {verb}"
         if progress["failed"]:
@@ -291,10 +284,17 @@ class DispositionCounts:
     @property
     def by_cause(self) -> list[list[tuple[Ending, float]]]:
         """The delivery problems grouped by root cause: harmful ones first, then new ones."""
-        groups: dict[object, list[tuple[Ending, float]]] = defaultdict(list)
-        for ending, messages in self.problems:
-            groups[ending.is_harm, ending.root_cause].append((ending, messages))
+        groups = group_by(self.problems, lambda pair: (pair[0].is_harm, pair[0].root_cause))
         return sorted(groups.values(), key=self._importance, reverse=True)
+
+    @property
+    def harmed(self) -> float:
+        """The number of messages that wait or fail."""
+        return sum(count for ending, count in self.endings if ending.is_harm)
+
+    @property
+    def has_harm(self) -> bool:
+        return any(ending.is_harm for ending, _ in self.endings)
 
     def _importance(self, problems: list[tuple[Ending, float]]) -> tuple[bool, bool, float]:
         """Return the sort key of one root cause's problems. A greater key ranks higher.
@@ -675,7 +675,13 @@ def _with_endings(
 ) -> DispositionCounts:
     """Turn grouped hops into counts by ending. `unstored` are endings that the lake lacks."""
     endings = _read_endings(lake, groups, unstored)
-    hops_by_key = _sum_hops_by_ending(groups, endings)
+    # An ending can have several rows, and a hop counts for each.
+    hops_by_key: Counter[_CountKey] = Counter()
+    for group in groups:
+        for ordinal, row in endings.get(group.ending_id or 0, {}).items():
+            if not _is_superseded(row, group):
+                key = _CountKey(group.snapshot_id or "", row[ENDING_ID], ordinal, group.put)
+                hops_by_key[key] += group.rows
 
     counts = []
     is_expected = False
@@ -688,23 +694,6 @@ def _with_endings(
         counts.append(count._replace(subscription=row[SUBSCRIPTION]))
         is_expected |= row[IS_EXPECTED]
     return DispositionCounts(counts, is_expected)
-
-
-def _sum_hops_by_ending(
-    groups: Sequence[_HopGroup], endings: Mapping[int, Mapping[int, Row]]
-) -> Counter[_CountKey]:
-    """Count the hops by snapshot, first put and row of `hop_endings`.
-
-    An ending can have several rows, and a hop counts for each. `endings` has them by ending_id, and
-    then by their number within the ending.
-    """
-    sums: Counter[_CountKey] = Counter()
-    for group in groups:
-        for ordinal, row in endings.get(group.ending_id or 0, {}).items():
-            if not _is_superseded(row, group):
-                key = _CountKey(group.snapshot_id or "", row[ENDING_ID], ordinal, group.put)
-                sums[key] += group.rows
-    return sums
 
 
 def _is_superseded(ending: Row, group: _HopGroup) -> bool:
@@ -721,7 +710,7 @@ def _read_endings(
 ) -> dict[int, dict[int, Row]]:
     """Return the rows of `hop_endings` for some groups, by ending_id and ordinal."""
     ids = list({group.ending_id for group in groups if group.ending_id is not None})
-    stored = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ids).to_pylist() if ids else []
+    stored = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ids).to_pylist()
     endings: dict[int, dict[int, Row]] = defaultdict(dict)
     for row in (*stored, *unstored):
         endings[row[ENDING_ID]][row[ORDINAL]] = row

@@ -12,7 +12,7 @@ because it waited or because MQ's records correct it.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
-from functools import cached_property, reduce
+from functools import cached_property, partial, reduce
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -27,11 +27,11 @@ from clwl_spark.lakehouse.counts.held import (
     without_delay,
 )
 from clwl_spark.lakehouse.counts.recount import bucket_start, recount, sum_counts
-from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.counts.stored import StoredCounts, stored_counts
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
-from clwl_spark.lakehouse.store.marks import read_mark
+from clwl_spark.lakehouse.store.marks import current_versions, read_mark
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.algorithm.resolution import REQUEST
@@ -42,7 +42,7 @@ from clwl_spark.spark.frames import (
     rows_at_hand,
     to_arrow,
 )
-from clwl_spark.spark.materialize import checkpoint
+from clwl_spark.spark.materialize import checkpoint, once_per_block
 from clwl_spark.tables import (
     COUNT_MARKS,
     HOPS,
@@ -56,7 +56,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MESSAGES
 from clwl_spark.tables.counts import (
     BUCKET,
     BYTES,
@@ -81,6 +81,7 @@ TOTAL_TIMES: Final = (FIRST_PUT, LAST_PUT)
 """The columns of `Counts.totals` with the first and last put time, in microseconds."""
 _MAX_PLANS: Final = 200_000
 """Up to this many plans are read into memory."""
+_SOURCES: Final = (OUTCOMES, HOPS, PATH_COUNTS, HELD_MESSAGES, HELD_COUNTS)
 _MAX_LISTED_PATHS: Final = 500
 _MANY_PATH_ROWS: Final = 20_000
 _LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, SIZED, BYTES)
@@ -342,6 +343,16 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
     stored = None if splits_buckets else stored_counts(lake)
     if stored is None:
         return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
+
+    # A job's summary and its gates ask for the same counts, and share all that either has read.
+    versions = current_versions(lake, _SOURCES).values()
+    key = (Counts, lake, grain, *run_ids, *versions)
+    return once_per_block(key, partial(_weighted_counts, lake, stored, condition, grain))
+
+
+def _weighted_counts(
+    lake: Lake, stored: StoredCounts, condition: Column | None, grain: int | None
+) -> Counts:
     # The edges are the buckets that the period cuts, and normally come from the detail. That has
     # literal names, so a class such as AMQ.* would be listed next to its members. If the edges have
     # classes, they are counted again instead.

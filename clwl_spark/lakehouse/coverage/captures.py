@@ -1,17 +1,17 @@
 """The captures of a lake, as the coverage of definitions and of status reads them."""
 
 from bisect import bisect_left
-from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise, zip_longest
+from operator import itemgetter
 from typing import NamedTuple, cast
 
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import RUNS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
@@ -40,10 +40,8 @@ def valid_captures(lake: Lake) -> list[Capture]:
 
 def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
     """Return some tables' rows of `table_captures`, by snapshot. Only tables have any."""
-    rows_by_snapshot = defaultdict(list)
-    for row in lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist():
-        rows_by_snapshot[row[c.SNAPSHOT_ID]].append(row)
-    return rows_by_snapshot
+    rows = lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist()
+    return group_by(rows, itemgetter(c.SNAPSHOT_ID))
 
 
 def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:

@@ -10,7 +10,7 @@ from typing import Final
 import structlog
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+from clwl_spark.lakehouse.derived import apply_events
 from clwl_spark.lakehouse.ingest.earlier_puts import drop_outdated_copy
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.ingest import IngestSettings, IngestSummary, ingest
@@ -77,7 +77,7 @@ def ingest_sources(
         renew_kept_statuses(lake, policy, summary.snapshot_id)
         # Puts before the first capture are served by a copy of it, which may be outdated now.
         drop_outdated_copy(lake)
-        refresh(Inputs.of(context), Derived.TIMELINES)
+        apply_events(lake)
     structlog.get_logger().info(
         "ingested", snapshot_id=summary.snapshot_id, rejects=len(summary.rejects)
     )

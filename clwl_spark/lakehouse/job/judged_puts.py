@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.runs.journal import Changes, Problem
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
+from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition
@@ -206,8 +207,10 @@ def _count(lake: Lake, changes: Changes, is_own: Column) -> dict[Problem, _Count
     sums = rows.groupBy(*_PROBLEM).agg(
         F.count(F.lit(1)), F.count(time_of_other), F.min(time_of_other), F.max(time_of_other)
     )
+    with sized_for(lake, [MESSAGES], TimeRanges.during(period.span)):
+        totals = sums.collect()
     counts = {}
-    for day, delivery, result, messages, others, first, last in sums.collect():
+    for day, delivery, result, messages, others, first, last in totals:
         times = TimeRanges.of([(first, last + 1)]) if others else NEVER
         counts[Problem(day, delivery, result)] = _Count(messages, others, times)
     return counts

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+from clwl_spark.lakehouse.derived import apply_events
 from clwl_spark.lakehouse.load.dataframes.daily_frame import load_daily_frame
 from clwl_spark.lakehouse.load.feeds.files import load_feed_files
 from clwl_spark.lakehouse.load.feeds.frames import load_feed_frame
@@ -88,5 +88,4 @@ def load_files(
         summary = load(context.lake, paths, reading, context.progress)
     if reading.dry_run:
         return summary
-    refreshed = refresh(Inputs.of(context), Derived.TIMELINES)
-    return replace(summary, event_snapshots=refreshed.new_snapshots)
+    return replace(summary, event_snapshots=apply_events(context.lake))

@@ -7,12 +7,12 @@ from typing import Any, Final
 import structlog
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.lakehouse.job.route import prepare_routing, restate_with_new_puts
 from clwl_spark.lakehouse.restate.restate import Restatement, mark_late_loads, preview
 from clwl_spark.lakehouse.route.hops.coverage import kept_hop_limit
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.stored import refresh_doubts, store_doubts
 from clwl_spark.lakehouse.views.stored import update_stored_views
 from clwl_spark.tables import (
     CAPTURE_TIMES,
@@ -117,10 +117,9 @@ def refresh_restated_doubts(context: Context, result: RestateResult) -> None:
     if result.restatement.period is None:
         # Nothing was restated, so the inquiry covers no puts: only those of its `runs`, which are
         # none. Storing its empty result still deletes the doubts whose cause has ended.
-        check = DoubtCheck(Inquiry(context, runs=(), only_runs=True), found=())
+        store_doubts(Inquiry(context, runs=(), only_runs=True), new_doubts=())
     else:
         # Find the doubts about the restated period again. With `runs=()` instead of None, the lake
         # is read as by a job, so messages that have arrived meanwhile raise no doubt.
         restated = context.during(TimeSpan.parse(result.since, None))
-        check = DoubtCheck(Inquiry(restated, runs=()))
-    refresh(Inputs(context.lake, doubts=check), Derived.DOUBTS)
+        refresh_doubts(Inquiry(restated, runs=()))

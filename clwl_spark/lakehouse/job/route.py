@@ -1,9 +1,6 @@
 """The step `route`: route a lake's new messages and their later hops, once or continuously.
 
 The algorithm, the exits and the other routing options are settings: see `Context.using`.
-
-A refresh of TIMELINES turns MQ's loaded events into snapshots, and one of ENDINGS updates the
-counts and the waiting messages.
 """
 
 import math
@@ -19,10 +16,9 @@ import structlog
 from clwl_spark.errors import EngineError, LakeBusyError, LakeStateError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.derived import (
-    Derived,
-    Inputs,
+    apply_events,
     complete_paths,
-    refresh,
+    refresh_endings,
     restate,
     route_with_hops,
 )
@@ -211,7 +207,7 @@ def route_lake(context: Context, hops: int | None = None) -> RouteResult:
     started = datetime.now(UTC)
     summary, _ = _route(context, replace(options, hops=hops), is_daily=False)
     # Events are not applied while a killed run may be using their snapshots. It has finished now.
-    refresh(Inputs.of(context), Derived.TIMELINES)
+    apply_events(context.lake)
     update_stored_views(lake)
     structlog.get_logger().info("routed", **summary.to_json())
 
@@ -287,7 +283,7 @@ def follow_lake(
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
             if hops:
-                refresh(Inputs(lake, options.exit_function), Derived.ENDINGS)
+                refresh_endings(lake, options.exit_function)
             routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
             stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
@@ -366,7 +362,7 @@ def warn_of_quarantined(
 def prepare_routing(context: Context) -> RouteOptions:
     """Bring the snapshots and the stored plans up to date, and return the routing options."""
     with run.explaining_failures(context.lake):  # This can be a run's first write.
-        refresh(Inputs.of(context), Derived.TIMELINES)
+        apply_events(context.lake)
         _validate_unchecked(context)
         return _options_with_exit(context)
 

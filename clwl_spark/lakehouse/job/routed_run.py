@@ -1,9 +1,5 @@
-"""The account of the puts that one call of `route` has routed, apart from the rest of the lake.
+"""The account of the puts that one call of `route` has routed, apart from the rest of the lake."""
 
-A *finder* looks for one kind of doubt, and the LAKE_FINDERS are those that need no counts of paths.
-"""
-
-from collections.abc import Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any, Final
@@ -11,7 +7,6 @@ from typing import Any, Final
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.runs import DONE, newest_run
@@ -21,6 +16,7 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes, recheck_volumes
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import FINDERS, LAKE_FINDERS, read_account
+from clwl_spark.lakehouse.summary.stored import store_doubts
 from clwl_spark.rows import Row
 from clwl_spark.tables import OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
@@ -90,67 +86,28 @@ def account_of_run(
     runs = _batches(context.lake, summary, restated_since)
     if not runs:
         return Account()
-    account = _read_account_of(context, runs, stores_doubts=not is_micro_batch)
-    return _with_totals(account, summary)
-
-
-def _read_account_of(context: Context, runs: list[Row], *, stores_doubts: bool) -> Account:
-    """Return how the puts of some runs end, with the doubts about that.
-
-    `runs` are their rows of that table. With `stores_doubts`, the lake's stored doubts are updated
-    too.
-    """
     # `runs` counts each run's outcomes in a column that has the name of that table.
     routed = [run for run in runs if run[OUTCOMES.name]]
-    period = _period_of(routed)
+    period = CoveredPeriod.spanning(
+        run[bound] for run in routed for bound in (OLDEST_PUT_TIME, NEWEST_PUT_TIME)
+    )
     context = context.during(TimeSpan.including(period.first_put, period.last_put))
-
     inquiry = Inquiry(context, runs, only_runs=True)
-    has_hops = any(run[HOP_LIMIT] for run in routed)
-    # `check_volumes` compares the number of puts with earlier weeks, to notice missing ones.
-    # `recheck_volumes` does so only if it may resolve a stored doubt about missing puts.
-    inquiry = check_volumes(inquiry) if stores_doubts and has_hops else recheck_volumes(inquiry)
 
     # How puts end is known only from their later hops.
-    if has_hops:
-        account = _account_with_endings(context.lake, inquiry, routed)
+    if any(run[HOP_LIMIT] for run in routed):
+        inquiry = recheck_volumes(inquiry) if is_micro_batch else check_volumes(inquiry)
+        counts = read_counts(context.lake, run_ids=[run[c.RUN_ID] for run in routed])
+        kinds = FINDERS.keys() - _SKIPPED_DOUBTS
+        account = read_account(replace(inquiry, known_counts=counts), kinds)
+        # The put times were a limit only to read fewer files. The user has not asked for them.
+        period = replace(account.period, span=ALL_TIME)
     else:
-        account = _account_without_endings(inquiry, period)
-
-    if stores_doubts:
-        check = DoubtCheck(inquiry, account.doubts)
-        refresh(Inputs(context.lake, doubts=check), Derived.DOUBTS)
-    return account
-
-
-def _period_of(runs: Sequence[Row]) -> CoveredPeriod:
-    """Return the period from the oldest put of some runs to their newest."""
-    return CoveredPeriod.spanning(
-        run[bound] for run in runs for bound in (OLDEST_PUT_TIME, NEWEST_PUT_TIME)
-    )
-
-
-def _account_with_endings(lake: Lake, inquiry: Inquiry, runs: Sequence[Row]) -> Account:
-    """Count how the puts of some runs end, and look for all doubts about that."""
-    counts = read_counts(lake, run_ids=[run[c.RUN_ID] for run in runs])
-    return read_account(replace(inquiry, known_counts=counts), FINDERS.keys() - _SKIPPED_DOUBTS)
-
-
-def _account_without_endings(inquiry: Inquiry, period: CoveredPeriod) -> Account:
-    """Return the account of puts whose later hops are unknown, so that no endings can be counted.
-
-    It has only their `period`, and the doubts that can be found without counts.
-    """
-    account = read_account(inquiry, LAKE_FINDERS.keys() - _SKIPPED_DOUBTS, counts=False)
-    return replace(account, period=period)
-
-
-def _with_totals(account: Account, summary: RunSummary) -> Account:
-    """Return the account with the run's own counts of outcomes and failed puts."""
-    # The account was limited to the run's put times only to read fewer files. The limit is removed,
-    # so that it is not reported as a period that the user has asked for.
-    period = replace(account.period, span=ALL_TIME)
-    failed = sum(puts for reason, puts in summary.by_reason.items() if reason != _SUCCEEDED)
+        inquiry = recheck_volumes(inquiry)
+        account = read_account(inquiry, LAKE_FINDERS.keys() - _SKIPPED_DOUBTS, counts=False)
+    if not is_micro_batch:
+        store_doubts(inquiry, account.doubts)
+    failed = sum(summary.by_reason.values()) - summary.by_reason.get(_SUCCEEDED, 0)
     return replace(account, period=period, outcomes=summary.outcomes, failed=failed)
 
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.events.periods import snapshot_periods
 from clwl_spark.lakehouse.job.failures import Failure, list_failures
 from clwl_spark.lakehouse.job.judged_puts import JudgedPuts
@@ -27,13 +27,14 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS, find_doubts, read_account
+from clwl_spark.lakehouse.summary.stored import store_doubts
 from clwl_spark.lakehouse.summary.tolerance import store_first_causes
 from clwl_spark.lakehouse.summary.unplaced import open_changes
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.tables import OBSERVED_ROUTES
 from clwl_spark.tables.loading import FEED_LABEL
-from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _MAX_CAUSES: Final = 1_000
@@ -72,6 +73,8 @@ def summarize(
     inquiry = check_volumes(inquiry, expects_puts=True)
     # Spark is tuned for the size of the tables that the account reads.
     with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
+        if judged.times:  # The gates need the counts by day, and then need not read them again.
+            inquiry = replace(inquiry, known_counts=read_counts(inquiry.lake, DAY))
         account = _account_of_job(inquiry, judged, changes, ingested)
         failed = inquiry.failures if account.dispositions else []
         # A name that is new in --accept covers only the causes that it has in this job.
@@ -124,8 +127,7 @@ def _account_of_job(
     wider = _inquiry_of_changes(inquiry, changes)
     doubts = account.doubts if wider is inquiry else find_doubts(wider, is_stored=True)
     # Storing the doubts returns all of the lake's, each with the time when it was first found.
-    check = DoubtCheck(wider, doubts, _unjudged_before(wider, ingested))
-    found_at = refresh(Inputs(inquiry.whole_lake, doubts=check), Derived.DOUBTS).doubts
+    found_at = store_doubts(wider, doubts, _unjudged_before(wider, ingested))
 
     feed = FeedPeriod.of_load(changes.delivery)
     own_doubts = [

@@ -13,7 +13,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+from clwl_spark.lakehouse.derived import apply_events
 from clwl_spark.lakehouse.ingest.earlier_puts import drop_outdated_copy
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
@@ -156,7 +156,7 @@ class TableIngest:
         # Puts before the first capture are served by a copy of it, which may be outdated now. MQ's
         # loaded events are then applied to the new snapshots.
         drop_outdated_copy(self._context.lake)
-        refresh(Inputs.of(self._context), Derived.TIMELINES)
+        apply_events(self._context.lake)
         return self._summaries(tables, plan, newest_time, delivery.files)
 
     def _given_times(self) -> list[datetime]:

@@ -12,11 +12,12 @@ from functools import cache
 import structlog
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.derived import Derived, DoubtCheck, Inputs, refresh
+from clwl_spark.lakehouse.derived import apply_events
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
 from clwl_spark.lakehouse.job.alert import alert_of_validation
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.stored import refresh_doubts
 from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 from clwl_spark.lakehouse.validate.gx_project import GxProject
 from clwl_spark.lakehouse.validate.results import ValidationReport
@@ -108,7 +109,7 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     if request.outcomes:
         # The gates read the stored doubts, which only the daily job has just brought up to date.
         if not request.is_daily:
-            refresh(Inputs(context.lake, doubts=DoubtCheck(Inquiry(period))), Derived.DOUBTS)
+            refresh_doubts(Inquiry(period))
         report = validate_outcomes(period.lake, settings)
     elif request.observed:
         report = request.observed(period.lake, settings)
@@ -119,7 +120,7 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
             report = validate_snapshot(context.lake, request.snapshot, settings)
         # The events after a quarantined snapshot apply to the one before it, so the snapshots that
         # come from events are brought up to date.
-        refresh(Inputs.of(context), Derived.TIMELINES)
+        apply_events(context.lake)
     context.progress("gates", 1, 1)
     structlog.get_logger().info(
         "validated", subject=report.subject, status=report.status, seconds=report.seconds

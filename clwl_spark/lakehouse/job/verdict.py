@@ -6,6 +6,7 @@ from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport
+from clwl_spark.mq.text.plurals import plural
 
 
 def with_failed_steps(result: DailyResult) -> DailyResult:
@@ -28,6 +29,6 @@ def _describe(gates: ValidationReport, *, is_of_outcomes: bool) -> Doubt:
     results = (*gates.having(GateVerdict.FAILED, Severity.ERROR), *gates.broken)
     names = list(dict.fromkeys(result.gate for result in results))
     subject = "the outcomes" if is_of_outcomes else f"snapshot {gates.subject}"
-    noun = "gate" if len(names) == 1 else "gates"
+    noun = plural(len(names), "gate")
     detail = f"{subject} did not pass the {noun} {first_names(names)}"
     return Doubt(DoubtKind.FAILED_GATES, detail, "See the failing rows", subject=gates.subject)

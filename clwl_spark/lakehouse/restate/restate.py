@@ -161,7 +161,7 @@ def mark_late_loads(lake: Lake) -> None:
     Routing would find that too, but the puts would then be routed twice. A load that clwl has
     numbered marks its late puts itself.
     """
-    last_run = newest_run(lake) if lake.exists(RUNS.name) else None
+    last_run = newest_run(lake)
     if not last_run or is_running(lake):
         return
     # The small tables show that an ordinary night needs no look at its messages.

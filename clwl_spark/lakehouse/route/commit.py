@@ -14,7 +14,7 @@ is the transaction of its write to a table. A *block* is a part of a batch's rou
 
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol, TypeAlias
 
@@ -103,14 +103,6 @@ class RoutedBatch(Protocol):
         """Return the senders' new routing states, as rows for `router_memory`."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Write:
-    """A table's transaction, and whether the table may already have some of the rows."""
-
-    once: Transaction
-    missing_only: bool
-
-
 def commit_batch(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool = False) -> RunSummary:
     """Store a batch of routed messages and the new round-robin state; mark the run DONE.
 
@@ -173,7 +165,7 @@ def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bo
         transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
         # An expired transaction no longer stops a repeated write, so the keys are compared then.
         missing_only = may_grow or may_have_expired(lake, run, table)
-        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
+        _write_results(lake, run, batch, table, transaction, missing_only=missing_only)
 
 
 def _later_plan_ids(paths: pa.Table) -> list[int]:
@@ -272,7 +264,7 @@ def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) 
         # A table without any row of this batch gets all of them. Finding the missing rows by key is
         # the fallback, because it would also drop a message that was really put twice.
         missing_only = not ends_before(lake, run, table)
-        _write_results(lake, run, batch, table, _Write(transaction, missing_only))
+        _write_results(lake, run, batch, table, transaction, missing_only=missing_only)
     if ROUTER_MEMORY.name in lost:
         _write_state(lake, run, batch, is_repeated=True)
 
@@ -290,7 +282,9 @@ def _unused_transaction(lake: Lake, run: Run, table: str) -> Transaction:
     return replace(transaction, application=new_application)
 
 
-def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: _Write) -> None:
+def _write_results(
+    lake: Lake, run: Run, batch: RoutedBatch, table: str, once: Transaction, *, missing_only: bool
+) -> None:
     """Store a batch's routing results or rejected messages, unless already committed."""
     is_rejected = table == REJECTED_MESSAGES.name
     count = batch.summary.rejected if is_rejected else batch.summary.outcomes
@@ -299,19 +293,19 @@ def _write_results(lake: Lake, run: Run, batch: RoutedBatch, table: str, write: 
         if run.restates is not None:
             lake.delete_period(table, run.restates)
         return
-    if lake.has_transaction(table, write.once):
+    if lake.has_transaction(table, once):
         return
 
     # A restatement replaces its whole period, and so needs all rows.
-    missing_only = write.missing_only and run.restates is None
+    missing_only = missing_only and run.restates is None
     if is_rejected:
         rows = batch.rejected(missing_only=missing_only)
     else:
         rows = batch.results(table, missing_only=missing_only)
     if isinstance(rows, list):  # The engine has written files, which only need committing.
-        lake.add_files(table, rows, write.once, run.restates)
+        lake.add_files(table, rows, once, run.restates)
     else:
-        _write_rows(lake, run, table, rows, write.once, count)
+        _write_rows(lake, run, table, rows, once, count)
 
 
 def _write_rows(

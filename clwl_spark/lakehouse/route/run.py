@@ -252,12 +252,11 @@ def _prepare_and_run(
 
 def _route_all(call: _Call) -> RunSummary:
     """Finish a killed routing batch, if any, then route the new messages; return the totals."""
-    total: RunSummary | None = None
-    while True:
+    run, total = _route_batch(call)
+    while run.resumed:
         run, summary = _route_batch(call)
-        total = summary if total is None else _add_summaries(total, summary)
-        if not run.resumed:
-            return total
+        total = _add_summaries(total, summary)
+    return total
 
 
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
@@ -295,11 +294,19 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         runs_embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SparkEngine.name)
 
-    # `run` still has the hop limit of the previous run, until `_with_options` below.
-    call = _with_binding_ttl_of(run, call)
+    # Only a resumed run has a `binding_ttl` yet. The rest of its results must match those stored.
+    if run.binding_ttl is not None:
+        options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
+        call = replace(call, options=options)
     # Spark keeps a walk's state in one group, so the checkpoint cannot serve both kinds of run.
     switches_hop_mode = not run.resumed and bool(run.hop_limit) != bool(call.options.hops)
-    run = _with_options(run, call.options)
+    run = replace(
+        run,
+        hop_limit=run.hop_limit if run.resumed else call.options.hops,
+        exit_function=call.options.exit_function,
+        binding_ttl=format_duration(call.options.binding_ttl),
+        message_exit=call.options.message_exit,
+    )
 
     # The stored plans are outdated if the setting `dynamic_queues` has changed.
     correct_plans(call.lake, run.semantics)
@@ -313,31 +320,6 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         engine = EmbeddedEngine(call.workers, call.facts_cache)
         return engine.route(call.lake, run, call.options, rule_set, call.on_progress)
     return _route_stream(call, run, rule_set, regroups=switches_hop_mode)
-
-
-def _with_binding_ttl_of(run: Run, call: _Call) -> _Call:
-    """Return the call, with the `binding_ttl` of the killed run if it resumes one.
-
-    That run may have written results already, and the rest must match them.
-    """
-    if run.binding_ttl is None:  # Only a resumed run has one at this point.
-        return call
-    options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))
-    return replace(call, options=options)
-
-
-def _with_options(run: Run, options: RouteOptions) -> Run:
-    """Return the run with the options that its row of `runs` records.
-
-    A resumed run keeps the hop limit with which it began.
-    """
-    return replace(
-        run,
-        hop_limit=run.hop_limit if run.resumed else options.hops,
-        exit_function=options.exit_function,
-        binding_ttl=format_duration(options.binding_ttl),
-        message_exit=options.message_exit,
-    )
 
 
 def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -> RunSummary:
@@ -654,11 +636,14 @@ def _explain_error(lake: Lake, error: Exception) -> ClwlError | None:
     if is_full_disk(error):
         return _disk_full_error(lake)
     if is_cannot_write(error):
+        # The libraries write both "Permission" and "permission".
+        reason = "no permission" if "ermission" in str(error) else "it is read-only"
         return CannotWriteError(
-            f"lake {lake.root} cannot be written ({_write_failure_reason(error)}). Give this "
+            f"lake {lake.root} cannot be written ({reason}). Give this "
             f"user write access to its folders; {NOTHING_IS_LOST}"
         )
-    if _is_out_of_memory(error):
+    # Arrow gives the system's lack of memory only as text.
+    if isinstance(error, MemoryError) or os.strerror(errno.ENOMEM) in str(error):
         return OutOfMemoryError(
             "routing ran out of memory. Lower the worker_memory_mib setting, or use --engine "
             f"spark; {NOTHING_IS_LOST}"
@@ -669,17 +654,6 @@ def _explain_error(lake: Lake, error: Exception) -> ClwlError | None:
     )
     # With `reads`, the search for a damaged file reads all rows, and not only the footers.
     return unreadable_messages(lake, reads=is_about_content)
-
-
-def _is_out_of_memory(error: Exception) -> bool:
-    """Return whether an error reports a lack of memory. Arrow gives the system's only as text."""
-    has_type = isinstance(error, MemoryError | pa.ArrowMemoryError)
-    return has_type or os.strerror(errno.ENOMEM) in str(error)
-
-
-def _write_failure_reason(error: Exception) -> str:
-    # The libraries write both "Permission" and "permission".
-    return "no permission" if "ermission" in str(error) else "it is read-only"
 
 
 def _disk_full_error(lake: Lake) -> CannotWriteError:

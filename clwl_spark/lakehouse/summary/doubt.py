@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
+from clwl_spark.mq.text import plurals
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 
@@ -140,10 +141,9 @@ def assess(counted: Assessment | None, doubts: Sequence[Doubt]) -> Assessment:
 
     worst, *others = by_urgency(doubts)
     text = worst.text
-    if len(others) == 1:
-        text += " There is 1 more doubt."
-    elif others:
-        text += f" There are {len(others):,} more doubts."
+    if others:
+        verb = plurals.plural(len(others), "is", "are")
+        text += f" There {verb} {plurals.counted(len(others), 'more doubt')}."
 
     if counted is None:
         return Assessment(Verdict.UNKNOWN, text)

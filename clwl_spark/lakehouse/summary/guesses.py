@@ -32,7 +32,7 @@ _UNKNOWN_NAMES: Final = (2085, 2087)
 
 def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
     """Return how many of the failures that are not accepted rest on a guess."""
-    if not doubts or not any(ending.is_harm for ending, _ in inquiry.dispositions.endings):
+    if not (doubts and inquiry.dispositions.has_harm):
         return 0.0
     guessed: dict[EndingCount, float] = defaultdict(float)
     for count in (

@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from pyspark.sql import functions as F
@@ -39,7 +40,7 @@ from clwl_spark.routing.links.legs import Leg, evaluate_legs
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan, replan_with_statuses
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
@@ -209,9 +210,9 @@ class _History:
     def plans(self, name: str, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Plan requests that have no snapshot of their own in the snapshot `name`."""
         # Most steps of a timeline leave a sender's channels as they were in an earlier one.
-        by_stand_in = defaultdict(list)
-        for request in requests:
-            by_stand_in[self.paths.stand_in(name, ((c.QMGR, request.qmgr),))].append(request)
+        by_stand_in = group_by(
+            requests, lambda request: self.paths.stand_in(name, ((c.QMGR, request.qmgr),))
+        )
         plans: dict[Request, PutPlan] = {}
         for stand_in, own in by_stand_in.items():
             named = [request._replace(snapshot_id=stand_in) for request in own]
@@ -283,7 +284,7 @@ def _is_down(candidate: Row) -> bool:
 
 def _names_that_lose_hosts(lake: Lake, snapshots: Sequence[str], names: set[str]) -> set[str]:
     """Return the names that lose an instance, or its CLUSRCVR, from one snapshot to the next."""
-    if len(snapshots) == 1:
+    if len(snapshots) == 1:  # This saves reading it.
         return set()
     instances = (_instances(Snapshot.of(lake, name), names) for name in snapshots)
     return {name for earlier, later in pairwise(instances) for name, *_ in earlier - later}
@@ -319,16 +320,14 @@ def _without_stated_handles(lake: Lake, uses: Sequence[_Use]) -> list[_Use]:
     sums = puts.groupBy(c.QMGR, c.OBJECT_NAME, bind.alias(c.BIND)).agg(
         F.min(time).alias("first"), F.max(time).alias("last"), F.count(time).alias(WEIGHT)
     )
-    unstated = defaultdict(list)
-    for row in to_arrow(sums).to_pylist():
-        unstated[row[c.QMGR], row[c.OBJECT_NAME]].append(row)
+    unstated = group_by(to_arrow(sums).to_pylist(), itemgetter(c.QMGR, c.OBJECT_NAME))
 
     kept = []
     for use in uses:
         binds_by_default = use.is_forwarded or use.plan[c.BIND_DEFAULT] == DefBind.OPEN
         messages = sum(
             row[WEIGHT]
-            for row in unstated[use.target]
+            for row in unstated.get(use.target, ())
             if (binds_by_default or row[c.BIND] == Bind.ON_OPEN)
             and row["first"] <= use.last_put
             and row["last"] >= use.first_put
@@ -340,9 +339,7 @@ def _without_stated_handles(lake: Lake, uses: Sequence[_Use]) -> list[_Use]:
 
 def _stranding_routes(history: _History, uses: Sequence[_Use]) -> Iterator[tuple[_Use, _LostRoute]]:
     """Yield each use with each of its lost routes on which its messages would not arrive."""
-    uses_by_snapshot = defaultdict(list)
-    for use in uses:
-        uses_by_snapshot[use.request.snapshot_id].append(use)
+    uses_by_snapshot = group_by(uses, lambda use: use.request.snapshot_id)
     requests = {use.request._replace(snapshot_id="") for use in uses}
     since = min(use.first_put for use in uses) - HANDLE_AGE
     until = max(use.last_put for use in uses) + HANDLE_AGE

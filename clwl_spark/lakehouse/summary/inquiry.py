@@ -97,7 +97,7 @@ class Inquiry:
     def failures(self) -> list[EndingCount]:
         """The number of messages that do not arrive, for each ending and first put."""
         # `dispositions` already shows whether any message fails, which can save the query below.
-        if not any(ending.is_harm for ending, _ in self.dispositions.endings):
+        if not self.dispositions.has_harm:
             return []
         return self.failures_among(count_by_put(self.completed, self.by_put))
 
@@ -136,9 +136,8 @@ class Inquiry:
     @cached_property
     def accepted(self) -> list[EndingCount]:
         """The failures that the daily job's --accept covers."""
-        has_harm = any(ending.is_harm for ending, _ in self.dispositions.endings)
         # `tolerance.values` has the values of --accept. Without any, the query is saved.
-        return self.tolerance.accepted(self.failures) if has_harm and self.tolerance.values else []
+        return self.tolerance.accepted(self.failures) if self.tolerance.values else []
 
     def tolerates(self, rejected: int, rows: int) -> bool:
         """Return whether the rejected rows of a file or run are within `max_rejected_share`.

@@ -15,6 +15,7 @@ from typing import Final
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.diff import diff_frame
@@ -82,7 +83,7 @@ def _describe_rejection(problem: Row) -> tuple[str, str]:
             detail = f"{_source(problem)} ends in the middle of a record"
             remedy = "Load it again when it is complete"
         case LoadProblem.INVALID:
-            records = _count_text(problem[ROWS], "record")
+            records = counted(problem[ROWS], "record")
             detail = f"{records} of {_source(problem)} could not be loaded: {problem[c.REASON]}"
             remedy = "See the table load_rejects. Correct the rows, and load the period again"
             if not problem[FILE].startswith(FEED_LABEL):
@@ -138,7 +139,7 @@ def repeat_doubt(problems: Sequence[Row]) -> Doubt:
     elif not earlier_input.startswith(FEED_LABEL):
         unload = f"remove that one and {unload}"
 
-    puts = _count_text(problem[ROWS], "put")
+    puts = counted(problem[ROWS], "put")
     if problem[c.KIND] == LoadProblem.DROPPED:
         detail = f"{_source(problem)} lacks {puts} of {earlier_input}, which the lake has kept"
     else:
@@ -175,7 +176,7 @@ def repeated_hours(inquiry: Inquiry) -> Iterator[Doubt]:
         change = _first_change(inquiry.whole_lake, problem[SINCE], problem[UNTIL])
         if change is None:
             continue
-        puts = _count_text(problem[ROWS], "put")
+        puts = counted(problem[ROWS], "put")
         detail = (
             f"{puts} of {_source(problem)} may be an hour later, because the clocks went back, "
             f"and a definition or status changed at {format_timestamp(change, 'seconds')}"
@@ -203,7 +204,7 @@ def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[s
 
     No remedy suggests unloading the table, because rows that it has since deleted would be lost.
     """
-    puts = _count_text(count, "put")
+    puts = counted(count, "put")
     restate = "and run `clwl restate --from TIME`"
     if kind == LoadProblem.CHANGED:
         return (
@@ -252,10 +253,6 @@ def _problems(inquiry: Inquiry) -> Iterator[Row]:
 def _source(problem: Row) -> str:
     """Return the name of a problem's file for a message, with its queue manager if it has one."""
     return f"{problem[FILE]} (from {problem[c.QMGR]})" if problem[c.QMGR] else str(problem[FILE])
-
-
-def _count_text(count: int, noun: str) -> str:
-    return f"1 {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
 def _doubt(kind: DoubtKind, problem: Row, detail: str, remedy: str, size: int | None) -> Doubt:

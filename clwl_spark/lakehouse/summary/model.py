@@ -118,10 +118,8 @@ class Account:
         That is so if each depends on a guess, such as an assumed time zone.
         """
         sizes = [doubt.size or 0 for doubt in self.doubts if doubt.may_have_arrived]
-        if not (sizes or self.guessed_harm):
-            return False
         harmed = _harmed(self.dispositions or DispositionCounts())
-        if not harmed:
+        if not (harmed and (sizes or self.guessed_harm)):
             return False
         # The `sizes` include accepted failures, and `guessed_harm` does not.
         is_all_guessed = 0 < _harmed(self._not_accepted) <= round(self.guessed_harm)
@@ -157,7 +155,7 @@ class Account:
     def _not_accepted(self) -> DispositionCounts:
         """The counts without the failures that --accept covers."""
         counts = replace(self.dispositions or DispositionCounts(), new_causes=self.new_causes)
-        return counts.without(self.accepted) if self.accepted else counts
+        return counts.without(self.accepted)
 
     @property
     def open_causes(self) -> set[str]:
@@ -233,8 +231,7 @@ class Account:
 
 def _harmed(counts: DispositionCounts) -> int:
     """Return the number of messages that do not arrive. An estimate is rounded, but not to 0."""
-    messages = sum(messages for ending, messages in counts.endings if ending.is_harm)
-    return max(round(messages), 1) if messages else 0
+    return max(round(counts.harmed), 1) if counts.harmed else 0
 
 
 def _total_dispositions(runs: Sequence[Account]) -> DispositionCounts | None:

@@ -160,7 +160,7 @@ def assumed_binding(inquiry: Inquiry) -> Iterator[Doubt]:
     records = _records(inquiry)
     if records is None:
         return
-    harmed = sum(messages for ending, messages in inquiry.dispositions.endings if ending.is_harm)
+    harmed = inquiry.dispositions.harmed
     # A failure that MQ has recorded is real, whatever the bind options were.
     if not harmed or not records.where(_is_failure(inquiry.lake) & ~_may_be_probe()).isEmpty():
         return
@@ -201,7 +201,9 @@ def _records_of_run(lake: Lake) -> DataFrame:
     columns = [OLDEST_PUT_TIME, NEWEST_PUT_TIME, "started_at"]
     runs = lake.in_memory(RUNS.name, names=columns).drop_null().to_pylist()
     earlier_runs = [run for run in runs if since and run[NEWEST_PUT_TIME] < since]
-    end = _first_put_of_later_runs(runs, lake.span.until)
+    until = lake.span.until
+    later_puts = [run[OLDEST_PUT_TIME] for run in runs if until and run[OLDEST_PUT_TIME] >= until]
+    end = min(later_puts, default=None)
     # Without an earlier run, none of the older records has been reported yet.
     if not (since and earlier_runs):
         return replace(lake, span=TimeSpan(None, end)).read(OBSERVED_ROUTES.name)
@@ -213,15 +215,6 @@ def _records_of_run(lake: Lake) -> DataFrame:
         return records
     is_from_period_on = F.unix_micros(c.PUT_TIME) >= to_epoch_micros(since)
     return records.where(_is_newly_loaded(new_loads) | is_from_period_on)
-
-
-def _first_put_of_later_runs(runs: Sequence[Row], until: datetime | None) -> datetime | None:
-    """Return the first put time of the runs that lie wholly after a period; None if none does.
-
-    `until` is the end of the period, and None if it has no end.
-    """
-    later_puts = [run[OLDEST_PUT_TIME] for run in runs if until and run[OLDEST_PUT_TIME] >= until]
-    return min(later_puts, default=None)
 
 
 def _loads_unseen_by(lake: Lake, runs: Sequence[Row]) -> list[Row]:

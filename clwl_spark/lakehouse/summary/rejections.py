@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import RejectError, SnapshotStatus
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.spark.frames import is_known_empty
@@ -51,7 +52,7 @@ def rejected_puts(inquiry: Inquiry) -> Iterator[Doubt]:
         if stretch.error == RejectError.NO_SNAPSHOT:
             catalog = snapshot_catalog(inquiry.lake)
             reason, remedy = _explain_no_snapshot(catalog, stretch.first, stretch.last)
-        puts = "1 put was" if stretch.puts == 1 else f"{stretch.puts:,} puts were"
+        puts = counted(stretch.puts, "put was", "puts were")
         doubt_type = ToleratedDoubt if stretch.is_tolerated else Doubt
         yield doubt_type(
             DoubtKind.REJECTED_PUTS,

@@ -1,4 +1,4 @@
-"""Find from when the results that `lakehouse/derived.py` lists are out of date.
+"""Find from when the results that `lakehouse/derived.py` refreshes are out of date.
 
 A *cause* says why results are out of date, and from which put time on. *Evidence* means the
 snapshots and events that show when waits end.

@@ -8,8 +8,7 @@ causes*.
 """
 
 import re
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final, NamedTuple
@@ -79,7 +78,7 @@ class Tolerance:
         return any(
             name in self.new_names
             or is_name_gone(put, count.ending)
-            or any(cause.name == name for cause in self._causes_by_key.get(count.fault.key, ()))
+            or FirstCause(name, count.fault.key) in self.first_causes
             for name in self.names(put)
         )
 
@@ -141,20 +140,13 @@ class Tolerance:
     def _keys_for(self, failure: EndingCount) -> set[str]:
         """Return the keys of --accept that cover a failure."""
         possible_keys = keys_of(failure.fault, failure.put)
-        keys = {key for key in possible_keys if key in self.values}
+        keys = set(self.values.intersection(possible_keys))
         # A review's key can list several faults and names, joined by `+`. Such a key is not equal
         # to any of the possible keys, so it is searched for this fault and name.
         if possible_keys and failure.put:
             name = opened_name(failure.put)
             keys.update(key for key in self._long_keys if key_lists(key, failure.fault, name))
         return keys
-
-    @cached_property
-    def _causes_by_key(self) -> Mapping[str, list[FirstCause]]:
-        causes = defaultdict(list)
-        for cause in self.first_causes:
-            causes[cause.key].append(cause)
-        return causes
 
     @cached_property
     def _patterns(self) -> list[str]:

@@ -10,6 +10,7 @@ from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
@@ -30,10 +31,9 @@ def unrouted_messages(inquiry: Inquiry) -> Iterator[Doubt]:
         return
     span = _span_of_backlog(inquiry.whole_lake, backlog)
     if span.overlaps(inquiry.span):
-        messages = "1 message" if backlog == 1 else f"{backlog:,} messages"
         yield Doubt(
             DoubtKind.NOT_ROUTED,
-            f"the lake has {messages} left to route",
+            f"the lake has {counted(backlog, 'message')} left to route",
             f"Run `clwl route --hops {DAILY_HOPS}`",
             span.since,
             span.until,

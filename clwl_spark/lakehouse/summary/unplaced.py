@@ -52,6 +52,7 @@ from clwl_spark.routing.paths.queues import length_limits
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog, timeline_starts
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
@@ -289,7 +290,9 @@ def _affected_intervals(
         since = bounds[index]
         until = bounds[index + 1]
         changes = _open_changes(pair, gaps, since, until)
-        in_scope = _changes_by_put(pair, changes, traffic)
+        in_scope = without_empty(
+            {put: [change for change in changes if put in pair.scope(change)] for put in traffic}
+        )
         if in_scope:
             in_force = steps[max(bisect_right(step_starts, since) - 1, 0)].snapshot_id
             intervals.append(_Interval(since, until, in_force, changes, in_scope, traffic))
@@ -329,18 +332,6 @@ def _open_changes(
         for change in pair.differences
         if (change.qmgr, change.label) in open_gaps
     }
-
-
-def _changes_by_put(
-    pair: CapturePair, changes: Mapping[Difference, Gap], traffic: Counter[Put]
-) -> dict[Put, list[Difference]]:
-    """Return the changes that can affect each put. Puts without any are left out."""
-    changes_by_put = {}
-    for put in traffic:
-        affecting = [change for change in changes if put in pair.scope(change)]
-        if affecting:
-            changes_by_put[put] = affecting
-    return changes_by_put
 
 
 def _follow(

@@ -27,6 +27,8 @@ from itertools import accumulate, groupby, pairwise
 from statistics import median_low
 from typing import Final, NamedTuple
 
+from clwl_spark.rows import without_empty
+
 HISTORY_DAYS: Final = 35
 """More than a month, so that a month-end sender is not taken for a new one."""
 WEEK: Final = 7
@@ -319,7 +321,7 @@ class _Sender:
         # So short a pause is within every sender's leeway.
         if len(silence) <= _MIN_LEEWAY:
             return {}
-        usual = self._usual_puts_during(silence)
+        usual = without_empty({hour: self._usual_puts_at(hour) for hour in silence})
         # Count the silent hours that usually have puts. A sender's holiday may begin at another
         # midnight than the lake's, so each one excuses any 24 of them.
         unexcused = len(usual) - HOURS * self.rule.count_quiet_days(last_put + 1, next_put)
@@ -329,15 +331,6 @@ class _Sender:
         leeway = self._leeway(last_put // HOURS + 1)
         is_unusual = leeway is not None and unexcused > leeway
         return usual if is_unusual else {}
-
-    def _usual_puts_during(self, hours: range) -> dict[int, int]:
-        """Return the usual puts of those hours that usually have any."""
-        usual = {}
-        for hour in hours:
-            puts = self._usual_puts_at(hour)
-            if puts:
-                usual[hour] = puts
-        return usual
 
     def _usual_puts_at(self, hour: int) -> int:
         """Return the median of the puts in the same hour of earlier weeks."""

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from clwl_spark.lakehouse.derived import Derived, Inputs, refresh
+from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.migrations.format_11 import (
     acceptances,
     checkpoint_state,
@@ -28,7 +28,7 @@ from clwl_spark.lakehouse.views.stored import update_stored_views
 
 def refresh_derived(upgrade: Upgrade) -> None:
     """Bring the counts, the waits and a catalog's views up to date."""
-    refresh(Inputs.of(upgrade.context), Derived.ENDINGS)
+    refresh_endings(upgrade.context.lake, upgrade.context.settings.exit)
     update_stored_views(upgrade.lake)
 
 

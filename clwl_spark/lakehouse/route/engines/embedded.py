@@ -15,12 +15,12 @@ messages can take. A *suspect* is a message that may be a duplicate.
 import shutil
 import time
 import uuid
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from itertools import chain, groupby
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, ClassVar, Final, NamedTuple
 
@@ -48,9 +48,7 @@ from clwl_spark.lakehouse.route.engines.tasks import (
     PackTask,
     RoutedBuckets,
     RouteTask,
-    StageBlock,
     StageTask,
-    WaitingBlock,
     WriteTask,
     choose_steps,
     join,
@@ -113,7 +111,7 @@ from clwl_spark.routing.transport.blocks import (
 from clwl_spark.routing.walk.slices import SAMPLED_MESSAGES, Slices
 from clwl_spark.routing.walk.sorter import KIND_RUN, KIND_SORTED
 from clwl_spark.routing.walk.stages import Walk, highest_put_seqs
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, only_keys
 from clwl_spark.spark.filesystem.files import copy_into, delete_file
 from clwl_spark.spark.filesystem.locations import absolute, join_path
 from clwl_spark.spark.frames import frame_from_arrow
@@ -173,7 +171,7 @@ class EmbeddedEngine:
         batch = _EmbeddedBatch(self, lake, run, options, started)
         result = batch.route(pending, rule_set, on_progress)
 
-        run = with_put_times(run, _block_statistics(result.routed))
+        run = with_put_times(run, result.routed.statistics)
         # From an UNKNOWN version, the new messages are found by comparing keys. A resumed batch may
         # then have more of them than when it was killed.
         may_grow = run.resumed and pending.before.version == UNKNOWN
@@ -220,7 +218,7 @@ class EmbeddedResult:
     batch: "_EmbeddedBatch"
     pending: PendingMessages
     packed: Sequence[PackResult]
-    routed: Sequence[RoutedBuckets]
+    routed: RoutedBuckets
     has_classes: bool
     walk: WalkPlan | None
 
@@ -232,7 +230,7 @@ class EmbeddedResult:
     @property
     def sender_states(self) -> dict[str, bytes]:
         """Each sending queue manager's serialized routing state after the batch."""
-        return merged_states(self.routed)
+        return self.routed.sender_states
 
     @property
     def _scratch(self) -> Path:
@@ -260,7 +258,7 @@ class EmbeddedResult:
 
     def endings(self) -> Sequence[Row]:
         """Return the rows of the walk's endings that the batch's messages reached."""
-        return used_endings(self.walk, _block_statistics(self.routed))
+        return used_endings(self.walk, self.routed.statistics)
 
     def counted(self, counter: PathCounter) -> pa.Table:
         """Count the batch's messages by the path that they took."""
@@ -268,10 +266,7 @@ class EmbeddedResult:
 
     def _read_blocks(self) -> Iterator[pa.RecordBatch]:
         """Yield the routed blocks from their temporary files, one row at a time."""
-        for result in self.routed:
-            for blocks_of_split in result.blocks.values():
-                for block in blocks_of_split:
-                    yield block.as_row()
+        return map(BytesFile.as_row, chain.from_iterable(self.routed.blocks.values()))
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Write the outcomes or hops to uncommitted Parquet files, and return those.
@@ -293,22 +288,19 @@ class EmbeddedResult:
 
     def saved_states(self) -> Dataset | None:
         """Return the senders' end-of-day routing states in a temporary file; None if none."""
-        blocks = [block for result in self.routed for block in result.saved]
-        if not blocks:
+        if not self.routed.saved:
             return None
 
         file = str(self._scratch / "saved")
         with pa.ipc.new_file(file, SAVED_SCHEMA) as writer:
-            for block in blocks:
+            for block in self.routed.saved:
                 writer.write_table(from_ipc(block.read()[DATA]))
         return dataset(file, format="ipc")
 
     def history(self) -> pa.Table:
         """Return the senders' round-robin counters, as rows for `balance_history`."""
         schema = self.batch.lake.arrow_schema(BALANCE_HISTORY.name)
-        return pa.concat_tables(
-            counters.cast(schema) for result in self.routed for counters in result.history
-        )
+        return pa.concat_tables(counters.cast(schema) for counters in self.routed.history)
 
     def states(self) -> pa.Table:
         """Return the senders' new routing states, as rows for `router_memory`."""
@@ -499,7 +491,7 @@ class _EmbeddedBatch:
         facts: Mapping[str, str],
         states: Mapping[str, bytes],
         rows: int,
-    ) -> list[RoutedBuckets]:
+    ) -> RoutedBuckets:
         """Run the three stages of a walk, and return the results of all their tasks."""
         shared = self._route_task()
         walk = Walk(
@@ -517,63 +509,60 @@ class _EmbeddedBatch:
         in_order = self._route_with_duplicates(slices, sorting, rows)
 
         do = partial(self.engine.workers.do, here=self._fits_in_process(rows))
-        blocks = [block for result in in_order for block in result.unfinished]
+        blocks = in_order.unfinished
         needed = [block for block in blocks if block.kind == KIND_RUN or walk.message_exit]
-        own_states = {qmgr: states[qmgr] for qmgr in facts if qmgr in states}
+        own_states = only_keys(states, facts)
         (chosen,) = do(
             choose_steps, [StageTask(walk, needed, self._scratch_file("steps"), own_states)]
         )
 
-        steps: dict[str, list[StageBlock]] = defaultdict(list)
-        for block in chosen.unfinished:
-            steps[block.split].append(block)
+        steps = group_by(chosen.unfinished, attrgetter("split"))
         sorted_blocks = [block for block in blocks if block.kind == KIND_SORTED]
         groups = group_by_rows(sorted_blocks, _TASK_ROWS, lambda block: block.messages)
         tasks = [
             StageTask(
                 walk,
-                [part for block in group for part in (block, *steps[block.split])],
+                [part for block in group for part in (block, *steps.get(block.split, ()))],
                 self._scratch_file(f"walked-{index}"),
             )
             for index, group in enumerate(groups)
         ]
-        return [*in_order, chosen, *do(join, tasks)]
+        return RoutedBuckets.merged([in_order, chosen, *do(join, tasks)])
 
     def _route_with_duplicates(
         self, tasks: Sequence[BucketTask], shared: RouteTask, rows: int
-    ) -> list[RoutedBuckets]:
+    ) -> RoutedBuckets:
         """Route a batch of `rows` messages, and return the workers' results without storing them.
 
         Buckets with possible duplicates are routed again after those are looked up.
         """
         routed = self._route_buckets(tasks, shared, rows, "route")
-        buckets_with_suspects = {bucket for result in routed for bucket in result.suspects}
-        if not buckets_with_suspects:
+        if not routed.suspects:
             return routed
 
         earlier_keys = self._look_up_suspects(routed)
         repeated_tasks = [
             _with_earlier_keys(task, earlier_keys, self.run)
             for task in tasks
-            if task.bucket in buckets_with_suspects
+            if task.bucket in routed.suspects
         ]
         # A bucket with suspects has given no results in the first pass, so nothing is doubled.
-        return routed + self._route_buckets(repeated_tasks, shared, rows, "again")
+        return RoutedBuckets.merged(
+            [routed, self._route_buckets(repeated_tasks, shared, rows, "again")]
+        )
 
-    def _look_up_suspects(self, routed: Sequence[RoutedBuckets]) -> dict[str, list[SpilledKeys]]:
+    def _look_up_suspects(self, routed: RoutedBuckets) -> dict[str, list[SpilledKeys]]:
         """Return, by queue manager, the possible duplicates that earlier batches have routed.
 
         Their keys stay in a temporary file, and the result has only their places in it.
         """
-        suspects = chain.from_iterable(
-            keys for result in routed for keys in result.suspects.values()
-        )
+        suspects = chain.from_iterable(routed.suspects.values())
         file = self._scratch_file("routed-keys")
         return routed_in_parts(self.lake, self.run, suspects, self.options.worker_memory_mib, file)
 
     def _route_buckets(
         self, buckets: Sequence[BucketTask], shared: RouteTask, rows: int, name: str
-    ) -> list[RoutedBuckets]:
+    ) -> RoutedBuckets:
         """Route some buckets, in worker processes unless the messages are few.
 
         Args:
@@ -591,12 +580,12 @@ class _EmbeddedBatch:
             replace(shared, buckets=share, file=self._scratch_file(f"{name}-{index}"))
             for index, share in enumerate(shares)
         ]
-        return list(self.engine.workers.do(route, tasks, here=in_process))
+        return RoutedBuckets.merged(self.engine.workers.do(route, tasks, here=in_process))
 
     def write_files(
         self,
         pending: PendingMessages,
-        routed: Iterable[RoutedBuckets],
+        routed: RoutedBuckets,
         table: str,
         reader: ResultReader,
     ) -> list[DataFile]:
@@ -606,18 +595,14 @@ class _EmbeddedBatch:
         gets a file for each task that joined them. `reader` unpacks its blocks into rows.
         """
         if reader.legs is None:
-            blocks = _blocks_by_split(routed)
+            blocks = routed.blocks
             routed_splits = [split for split in pending.splits if split.name in blocks]
             files = [
                 tuple((split.name, tuple(blocks[split.name])) for split in splits)
                 for splits in group_by_rows(routed_splits, _TASK_ROWS)
             ]
         else:
-            files = [
-                ((name, tuple(walked)),)
-                for result in routed
-                for name, walked in result.blocks.items()
-            ]
+            files = [((name, tuple(walked)),) for name, walked in routed.blocks.items()]
 
         indexed = indexed_columns(self.lake.properties(table), TABLES[table])
         destination = Destination(absolute(self.lake.path(table)), self.run.run_id, indexed)
@@ -628,20 +613,19 @@ class _EmbeddedBatch:
             tasks.append(WriteTask(contents, destination, file_name, reader))
         return list(self.engine.workers.do(write, tasks, here=self._fits_in_process(pending.rows)))
 
-    def summary(self, packed: Sequence[PackResult], routed: Sequence[RoutedBuckets]) -> RunSummary:
+    def summary(self, packed: Sequence[PackResult], routed: RoutedBuckets) -> RunSummary:
         """Return the numbers of messages routed and rejected, and the batch's duration so far."""
         # Invalid messages are rejected during packing. Duplicates are packed as valid, and rejected
         # during routing.
         valid, invalid = _count_packed(packed)
-        duplicates = _count_duplicates(routed)
-        peaks = [result.peak_mib for result in packed] + [result.peak_mib for result in routed]
+        duplicates = sum(map(len, chain.from_iterable(routed.duplicates.values())))
+        peaks = [routed.peak_mib, *(result.peak_mib for result in packed)]
         return replace(
-            summarize_blocks(self.run, _block_statistics(routed)),
+            summarize_blocks(self.run, routed.statistics),
             messages=valid + invalid,
             rejected=invalid + duplicates,
-            snapshots=[snapshot.snapshot_id for snapshot in self.run.refs],
             seconds=round(time.time() - self.started, 3),
-            worker_peak_mib=round(max(peaks, default=0.0), 1),
+            worker_peak_mib=round(max(peaks), 1),
             engine=self.engine.name,
         )
 
@@ -657,17 +641,7 @@ def _with_earlier_keys(
 
     `keys` has, by queue manager, the keys of the suspects that earlier batches have routed.
     """
-    own_keys = {qmgr: keys[qmgr] for qmgr in task.facts if qmgr in keys}
-    return replace(task, earlier_keys=RoutedKeys(own_keys, run.duplicates_by_id))
-
-
-def _blocks_by_split(routed: Iterable[RoutedBuckets]) -> dict[str, list[BytesFile]]:
-    """Gather the blocks of results from all workers, by the name of their split."""
-    blocks_by_split: dict[str, list[BytesFile]] = defaultdict(list)
-    for result in routed:
-        for split_name, blocks in result.blocks.items():
-            blocks_by_split[split_name] += blocks
-    return blocks_by_split
+    return replace(task, earlier_keys=RoutedKeys(only_keys(keys, task.facts), run.duplicates_by_id))
 
 
 def _count_packed(packed: Iterable[PackResult]) -> tuple[int, int]:
@@ -678,12 +652,6 @@ def _count_packed(packed: Iterable[PackResult]) -> tuple[int, int]:
         valid += sum(block.messages for block in result.blocks)
         invalid += sum(block.messages for block in result.rejected)
     return valid, invalid
-
-
-def _count_duplicates(routed: Iterable[RoutedBuckets]) -> int:
-    # Each split has tables with the positions of its duplicates.
-    tables_of_splits = chain.from_iterable(result.duplicates.values() for result in routed)
-    return sum(positions.num_rows for positions in chain.from_iterable(tables_of_splits))
 
 
 def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
@@ -714,41 +682,23 @@ def bucket_tasks(
         facts: each queue manager's possible routes, as JSON.
         states: each queue manager's routing state, if it has one.
     """
-    blocks_by_bucket: dict[str, list[WaitingBlock]] = defaultdict(list)
-    for result in packed:
-        for block in result.blocks:
-            blocks_by_bucket[block.bucket].append(block)
-
-    qmgrs_by_bucket: dict[str, list[str]] = defaultdict(list)
-    for qmgr in sorted(facts):
-        qmgrs_by_bucket[bucket_for_qmgr(qmgr, buckets)].append(qmgr)
-
+    all_blocks = chain.from_iterable(result.blocks for result in packed)
+    blocks_by_bucket = group_by(all_blocks, attrgetter("bucket"))
+    qmgrs_by_bucket = group_by(sorted(facts), lambda qmgr: bucket_for_qmgr(qmgr, buckets))
     return [
         BucketTask(
             bucket=bucket,
             blocks=tuple(blocks),
-            facts={qmgr: facts[qmgr] for qmgr in qmgrs_by_bucket[bucket]},
-            sender_states={
-                qmgr: states[qmgr] for qmgr in qmgrs_by_bucket[bucket] if qmgr in states
-            },
+            facts={qmgr: facts[qmgr] for qmgr in qmgrs_by_bucket.get(bucket, ())},
+            sender_states=only_keys(states, qmgrs_by_bucket.get(bucket, ())),
             earlier_keys=RoutedKeys(by_id=run.duplicates_by_id) if run.rejects_duplicates else None,
         )
         for bucket, blocks in blocks_by_bucket.items()
     ]
 
 
-def merged_states(routed: Iterable[RoutedBuckets]) -> dict[str, bytes]:
-    """Merge the workers' results into one map of queue manager to serialized routing state."""
-    return {qmgr: state for result in routed for qmgr, state in result.sender_states.items()}
-
-
-def _block_statistics(routed: Iterable[RoutedBuckets]) -> list[str]:
-    """Return the counts of each routed block, as JSON."""
-    return [statistics for result in routed for statistics in result.statistics]
-
-
 def write_rejected_file(
-    packed: Iterable[PackResult], routed: Iterable[RoutedBuckets], at: datetime, file: str
+    packed: Iterable[PackResult], routed: RoutedBuckets, at: datetime, file: str
 ) -> Dataset:
     """Write the rows for `rejected_messages` to a temporary file, as they may be a whole batch.
 
@@ -767,14 +717,9 @@ def write_rejected_file(
     return dataset(file, format="ipc")
 
 
-def _read_duplicates(routed: Iterable[RoutedBuckets]) -> Iterator[pa.Table]:
+def _read_duplicates(routed: RoutedBuckets) -> Iterator[pa.Table]:
     """Read from the message files, and yield, the messages rejected as duplicates."""
-    positions_by_split: dict[str, list[pa.Table]] = defaultdict(list)
-    for result in routed:
-        for split_name, tables in result.duplicates.items():
-            positions_by_split[split_name] += tables
-
-    for split_name, tables in sorted(positions_by_split.items()):
+    for split_name, tables in sorted(routed.duplicates.items()):
         positions = pa.concat_tables(tables)[SPLIT_ROW]
         yield from duplicate_rows(Split.named(split_name), positions)
 

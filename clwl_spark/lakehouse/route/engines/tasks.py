@@ -483,7 +483,7 @@ class RoutedBuckets:
     """The result of a `RouteTask`.
 
     Attributes:
-        blocks: the routed blocks, by split.
+        blocks: the routed blocks, by split. A walk's have none, and are by their task's file.
         statistics: each block's counts, as JSON.
         history: rows of `balance_history`.
         saved: rows of `saved_states`.
@@ -514,6 +514,16 @@ class RoutedBuckets:
         self.history += other.history
         self.unfinished += other.unfinished
         self.sender_states |= other.sender_states
+        self.suspects |= other.suspects
+        self.peak_mib = max(self.peak_mib, other.peak_mib)
+
+    @classmethod
+    def merged(cls, results: Iterable["RoutedBuckets"]) -> "RoutedBuckets":
+        """Combine the results of several tasks."""
+        total = cls()
+        for result in results:
+            total.add(result)
+        return total
 
 
 def route(task: RouteTask) -> RoutedBuckets:
@@ -614,7 +624,8 @@ def _collect_block(
     """
     if block.kind in (KIND_OUTCOMES, KIND_WALKED):
         parts = {DATA: block.data, ANSWERS: block.answers, PAYLOAD: block.payload}
-        routed.blocks.setdefault(block.split, []).append(_store_bytes(file, path, parts))
+        source = block.split or path
+        routed.blocks.setdefault(source, []).append(_store_bytes(file, path, parts))
         routed.statistics.append(block.statistics)
     elif block.kind in (KIND_RUN, KIND_SORTED, KIND_STEPS):
         stored = _store_bytes(file, path, {DATA: block.data, PAYLOAD: block.payload})

@@ -68,7 +68,7 @@ def test_rejected_messages_wait_on_disk_until_they_are_written(tmp_path: Path) -
     packed = pack(task(tmp_path, "6", ("A", "Q1"), *[("A", None)] * 5_000))
     assert len(pickle.dumps(packed)) < 5_000
     at = datetime(2026, 1, 1, tzinfo=UTC)
-    rows = write_rejected_file([packed], [], at, str(tmp_path / "rejected")).to_table()
+    rows = write_rejected_file([packed], RoutedBuckets(), at, str(tmp_path / "rejected")).to_table()
     assert rows["put_seq"].to_pylist() == [*range(1, 5_001)]
     assert rows["rejected_at"].unique().to_pylist() == [at]
 
@@ -82,7 +82,7 @@ def test_duplicates_are_stored_once_each_when_their_file_takes_several_batches(
     blocks = [pa.table({SPLIT_ROW: pa.array(x, pa.int32())}) for x in ([17, 3, 8], [11, 0, 12])]
     routed = RoutedBuckets(duplicates={split.name: blocks})
     at = datetime(2026, 1, 1, tzinfo=UTC)
-    rows = write_rejected_file([], [routed], at, str(tmp_path / "rejected")).to_table().to_pylist()
+    rows = write_rejected_file([], routed, at, str(tmp_path / "rejected")).to_table().to_pylist()
     assert sorted((x["put_seq"], x["object_name"], x["error"]) for x in rows) == [
         (x, f"Q{x}", "DUPLICATE") for x in (0, 3, 8, 11, 12, 17)
     ]
