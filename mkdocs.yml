@@ -65,7 +65,7 @@ nav:
       - Maintain, monitor and recover: how-to/maintain.md
       - Use your Great Expectations project: how-to/great-expectations.md
       - Performance and sizing: performance.md
-      - Upgrade from an earlier release: upgrade.md
+      - Upgrade: upgrade.md
       - Engines and exactly-once routing: concepts/engines.md
   - Get data from MQ:
       - Collect data from MQ: how-to/collect.md
@@ -103,7 +103,6 @@ nav:
       - Semantics: semantics.md
       - Contract: contract.md
       - Sources: sources.md
-  - Upgrade from before 1.4.0: upgrade-before-1.4.md
   - Contributing: contributing.md
   - Changelog: changelog.md
   - Security: security.md

@@ -4,6 +4,7 @@ The meanings of MQ's reason codes are declared only here, and must cover every c
 """
 
 import ast
+import copy
 import inspect
 import json
 import re
@@ -52,30 +53,15 @@ MAIN_VIEWS: Final = (
     "coverage",
 )
 """The views that most analyses start from."""
-GUIDE_VIEWS: Final = (
-    "backlogs",
-    "current_hops",
-    "hop_coverage",
-    "hop_traffic",
-    "host_verdicts",
-    "outages",
-    "routed_hops",
-    "waits",
-)
-"""The further views that the guides query. The rest serve the built-in questions."""
-OUTLINED_TABLES: Final = frozenset(
+DESCRIBED_TABLES: Final = frozenset(
     {
-        "config_events",
-        "reallocation_events",
-        "sightings",
-        "status_events",
-        "switched_messages",
-        "switches",
-        "topic_conflicts",
-        "topic_costs",
+        *(table.name for table in TOPOLOGY),
+        "message_channels",
+        "queue_status",
+        "xmitq_links",
     }
 )
-"""The tables that a command writes and reports on. The page only names their columns."""
+"""The further tables that users fill or query. For the rest, the page only names the columns."""
 INTERNAL_VIEW: Final = "Internal: "
 """The start of the title of a view that only other views read."""
 MAIN_COLUMNS: Final = {
@@ -84,37 +70,78 @@ MAIN_COLUMNS: Final = {
     "is not stored",
     "traffic.bind": "Bind option of the puts",
     "traffic.persistent": "True if the messages are persistent; null = unknown",
-    "traffic.cause_qmgr": "Queue manager on which to fix the cause; blank = none",
     "traffic.cause": "Kind of root cause, such as QUEUE_FULL; blank = none; null = not followed. "
     "A message that is delivered late keeps the cause of its first wait",
+    "cause_qmgr": "Queue manager on which to fix the cause; blank or null = none",
+    "cause_object": "Object to fix; blank or null = none",
+    "fix": "How to fix the cause; blank = none",
+    "final_qmgr": "Queue manager where the message ends; blank or null = not known",
+    "final_queue": "Queue that holds the message; blank or null = none, or not known",
+    "has_arrived": "True if the message arrives without harm. This and is_harm are both false if "
+    "its end is not known, or a publication has no subscriber",
+    "put_date": "Date of the puts in the lake's time zone, whatever the session's is",
     "traffic.longest_delay_seconds": "Longest time from a put to the end of its last wait, among "
     "the messages that arrive late. This is an upper bound, unless an event gives that time",
+    "puts.disposition": "One of the dispositions of traffic, not_routed before any run, or "
+    "rejected for a row of rejected_messages. It is unknown while the snapshot is quarantined",
+    "dispositions_per_hour.disposition": "One of the dispositions of traffic, or rejected",
     "host_shares.object_name": "Queue name or topic string that the application used, or its class "
     "of names, such as AMQ.*",
     "host_shares.via": "How the put reaches qmgr: LOCAL = from an application, CLUSTER = over a "
     "cluster channel",
 }
-"""Descriptions for columns of the main views whose comments make sense only next to another."""
-EXPLAINED_BY_GUIDES: Final = frozenset(
+"""Descriptions of the main views' columns, in one view or in all, that replace their comments."""
+DETAILED_COMMANDS: Final = frozenset({"export", "state", "unload"})
+"""The commands whose help says more than their guides. For others, the summary is enough."""
+SIMULATORS: Final = frozenset(
+    {"generate", "reallocate", "repository", "share-queue", "topics", "xmitq"}
+)
+"""The commands whose options only tune a simulation. The page only names them."""
+ALIKE_OPTIONS: Final = {
+    "--bind": "Bind option on MQOPEN: AS_Q_DEF (the default), ON_OPEN, NOT_FIXED or ON_GROUP.",
+    "--dry-run": "Show what would be done, without changing anything.",
+    "--html": "Also write the results to this file, as an HTML page.",
+    "--junit": "Also write the results to this file as JUnit XML.",
+    "--limit": "Maximum number of rows, causes or findings to show in each table or section.",
+    "--member": "Member of a uniform cluster to apply the shared scripts to. Repeat it for each.",
+    "--observer": "Queue manager of the files that do not name one. Write {stem} for each file's "
+    "name without its extension, or {folder} for the name of its folder.",
+    "--on-failure": "Command to run once on a failure, such as 'notify --team mq'. It runs without "
+    "a shell, and receives a summary as JSON on standard input.",
+    "--time-zone": "Time zone of the queue managers, such as UTC or Europe/Paris. See the setting "
+    "[`time_zone`](settings.md#time_zone).",
+}
+"""Options whose help differs between commands only in its wording, with one description."""
+TOOL_RESULTS: Final = frozenset(
     {
-        "advise",
-        "assert",
-        "conform",
-        "diagnose",
-        "incident",
-        "insights",
-        "load",
-        "maintain",
-        "metrics",
-        "report",
-        "repository",
-        "serve",
-        "share-queue",
-        "trace",
-        "what-if",
+        "ExplainResult",
+        "IncidentResult",
+        "TraceResult",
+        "TrafficShares",
+        "WhatIfHistoryResult",
+        "WhatIfResult",
     }
 )
-"""The commands whose guides repeat their help, so that its summary and exit codes are enough."""
+"""The results whose attributes follow their command's JSON. The page only names them."""
+DESCRIBED_ENUMS: Final = (
+    vocabulary.Algorithm,
+    vocabulary.Bind,
+    vocabulary.ChannelType,
+    vocabulary.Disposition,
+    vocabulary.Duplicates,
+    vocabulary.NullOpenId,
+    vocabulary.ObjectType,
+    vocabulary.RejectError,
+    vocabulary.RouteSource,
+    vocabulary.SnapshotStatus,
+    vocabulary.Via,
+    vocabulary.WildcardSchema,
+)
+"""The enumerations whose values stand with their setting or their column."""
+MAIN_CALLS: Final = frozenset(
+    {"cw.topology", "cw.route", "cw.check", "cw.lake", "OpenLake.daily", "OpenLake.sql"}
+)
+"""The functions and methods of the main path, which the page shows with types and examples."""
 UNLIKE_OPTIONS: Final = frozenset(
     {
         "conform.fail_under",
@@ -161,8 +188,8 @@ REASONS: Final = {
     2270: "The putting queue manager sees no cluster channel to any host of the object.",
 }
 _COMMANDS: Final = """\
-clwl has {} commands. `clwl COMMAND --help` has the full description and more examples, and each
-command has [a guide](../commands.md). The end of this page describes the
+clwl has {} commands, and each has [a guide](../commands.md). `clwl COMMAND --help` has the full
+description and examples. The end of this page describes the
 [options of every command](#every-command), and the [shared options](#shared-options) that several
 commands have. The contract lists the [exit codes](../contract.md#exit-codes).
 
@@ -170,36 +197,29 @@ You can repeat an option that ends with `...`. Write timestamps in ISO 8601 with
 as in `2026-09-14T06:00:00Z`."""
 _SETTINGS: Final = """\
 A `--config` file overrides the defaults, `--set KEY=VALUE` overrides the file, and a command's own
-option overrides both. An unknown name is an error, reported with its file, its line and the closest
-valid name. A duration is a number and a unit: `500ms`, `5s`, `90m`, `24h` or `7d`. You can combine
-units, as in `1h30m`."""
+option overrides both. Many settings have an option of the same name, such as `--time-zone`. An
+unknown name is an error. A duration is written like `500ms`, `5s`, `1h30m` or `7d`."""
 _TABLES: Final = """\
-A lake is a folder with one subfolder per Delta table, or a schema in a catalog. `clwl init` creates
-the main tables empty, and any other is created at its first write. `clwl ddl` prints the SQL for
-all of them, which has the columns in their order. The descriptions are also stored as table
-and column comments.
-
-A column is a string, unless it has another Spark SQL type in parentheses. An *optional* column may
-be missing and then reads as null. A *checked* column has a CHECK constraint."""
+`clwl init` creates the main tables of a lake, and any other is created at its first write.
+`clwl ddl` prints the SQL for all of them, with the columns' order, constraints and descriptions.
+A column is a string, unless it has another Spark SQL type in parentheses."""
 _INTERNAL_TABLES: Final = """\
-These are clwl's bookkeeping. The views read them for you. Do not change their rows. They are
-[stored](../contract.md#the-ledger) in the ledger, or as Delta tables whose names start with
-`_clwl_`. `clwl ddl` prints the comments that describe the columns of the Delta tables."""
+The lake's other tables are clwl's bookkeeping. They are in [the ledger](../contract.md#the-ledger),
+or have names that start with `_clwl_`. The views read them for you. Do not change their rows."""
 _VIEWS: Final = """\
-The same SQL runs in Spark and DuckDB. `clwl ask NAME` answers a [question](#questions), and `--sql`
-prints its query with the views it needs. `clwl ask --create-views` creates permanent views in a
-catalog. Views count later hops where `clwl route --hops` has routed them. See the
-[examples](../how-to/python-and-sql.md), and the [tables](tables.md) that the views read."""
+The views work in Spark and DuckDB, and [the guide](../how-to/python-and-sql.md) has examples.
+`clwl ask --views` describes every view and column, including the internal views that these are
+built from. Columns that mean the same in several views are [described once](#shared-columns)."""
 _GATES: Final = """\
 These are the built-in gates, defined in `conf/gates`. A snapshot that fails an `error` gate is
 quarantined; a `warn` gate only reports. See [how to use and add gates](../how-to/validate.md).
 
-Each gate also has a reason and a remedy. If it fails, `clwl validate --explain` prints both with
-the offending rows. `clwl lint --rules` lists them for all the gates that are marked `lint`."""
+If a gate fails, `clwl validate --explain` prints its reason and its remedy with the offending rows.
+`clwl lint --rules` lists them for all the gates that `clwl lint` runs."""
 _RULES: Final = """\
 An eliminated candidate keeps its row in `route_candidates`, with the rule's number in
-`eliminated_by`. Candidates with null there are the routes. [How MQ
-chooses](../concepts/how-mq-chooses.md) explains their consequences."""
+`eliminated_by`. Candidates with null there are the routes.
+[The semantics](../semantics.md#section-4) define what each rule eliminates."""
 _PYTHON: Final = """\
 Import the package with `import clwl_spark as cw`. Importing it does not start Spark. For an
 introduction, read [Route a DataFrame](../how-to/transform.md) or
@@ -230,31 +250,28 @@ Each command is a method of `OpenLake` with the same name, such as `lake.what_if
 `export_state`, `import_state` |
 | `what-if --sweep` | `lake.sweep`, and `lake.load_grid` to draw the loads |
 
-The signatures use these type aliases:
+A method's arguments mean the same as [its command's options](commands.md), unless this page
+describes them. `qmgr` and `object_name` stand for `--from` and `--object`.
+`help` shows the types, errors and examples of any method or result.
+Unless another type is shown, a call returns a [`Result`](#class-cwresult). Every result of a
+command has `to_json()`, which returns the command's `--json` document.
 
-| Type | Accepts |
-|---|---|
-| `Paths` | one file or folder, or a list of them |
-| `Names` | one string, or a list of them |
-| `Frame` | a Spark or pandas DataFrame. `DataFrame` is always Spark's |
-| `TimeOption` | a `datetime` with a time zone, or text such as `"2026-09-14T06:00:00Z"` |
-| `Duration` | a `timedelta`, or text such as `"7d"` |
-| `GateSources` | paths of gate files, or Great Expectations suites |
-| `Unpack[...]` | the [keyword options](#keyword-options) of that name |
-
-An argument whose default is `None` also accepts `None`. Arguments that several functions have are
-described once: under [`OpenLake`](#class-cwopenlake) or [shared arguments](#shared-arguments), or
-as the option with the same name in the [command's reference](commands.md).
+`Paths` and `Names` accept one value or a list, and `Frame` is a Spark or pandas DataFrame.
+`GateSources` are paths of gate files, or Great Expectations suites. `Unpack[...]` stands for the
+[keyword options](#keyword-options) of that name.
 
 Warnings are logged to standard error. If your program has configured structlog, they go to its
 loggers instead."""
+_LONGEST_LIST: Final = 5
 _SIGNATURE_WIDTH: Final = 88
 _USUAL_MEANING: Final = re.compile(
     r"`since` (Only \w+ the messages put from|Start of the period: a timestamp).*"
     r"|`until` End of th\w+ period, which is not included\."
     r"|`algorithm` v9 or v7\."
     r"|`exit_function` Cluster workload exit.*"
-    r"|`(algorithm|exit_function)` As for `route`\."
+    r"|`\w+` As for `route`\."
+    r"|`exit_function` The workload exit that the lake was routed with\."
+    r"|`options` Other settings to override for this call\."
 )
 """Arguments and descriptions that add nothing to the docstring of `OpenLake`."""
 _NEVER_SHARED: Final = ("`algorithm`", "`exit_function`", "`options`", "`**options`")
@@ -267,6 +284,7 @@ _OPTIONS_OF_COMMANDS: Final = {
     "SharingOptions": "share-queue",
 }
 """The classes of keyword options that a command's options describe."""
+_RENAMED_OPTIONS: Final = {"qmgr": "--from", "object_name": "--object"}
 _PYTHON_TYPES: Final = re.compile(r"Mapping|Frame|GateSources|PeriodOption|Interruption")
 """Types of arguments that take Python objects, which no option of a command describes."""
 
@@ -295,6 +313,13 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(map(_escape_cell, x))} |" for x in lines)
 
 
+def _descriptions(head: Row, rows: Sequence[Row]) -> str:
+    """Format names with their descriptions: as a list if there are only a few, else as a table."""
+    if len(rows) > _LONGEST_LIST:
+        return table(head, rows)
+    return "\n".join(f"- {name}: {description}" for name, description in rows)
+
+
 def _repeated_rows(rows: Iterable[Row], at_least: int) -> list[Row]:
     """Return the rows that occur so often that a page states them once, sorted by name.
 
@@ -304,7 +329,7 @@ def _repeated_rows(rows: Iterable[Row], at_least: int) -> list[Row]:
     by_name: dict[str, Row] = {}
     for row, count in Counter(rows).most_common():
         if count >= at_least:
-            by_name.setdefault(row[0], row)
+            by_name.setdefault(_bare_name(row), row)
     return sorted(by_name.values())
 
 
@@ -313,12 +338,17 @@ def _own_and_shared(
 ) -> Iterable[str]:
     """Yield a table of a section's own rows, and the names of those in the section `title`."""
     own = [row for row in rows if row not in shared]
-    names = [row[0] for row in rows if row in shared]
+    names = [_bare_name(row) for row in rows if row in shared]
     if own:
-        yield table(head, own)
+        yield _descriptions(head, own)
     if names:
         anchor = title.lower().replace(" ", "-")
-        yield f"[{title}](#{anchor}): {', '.join(names)}."
+        yield f"[{title}](#{anchor}): {_code_list(names)}."
+
+
+def _bare_name(row: Row) -> str:
+    """Return the name of a row's option or column, without its value or type."""
+    return re.split(r"[`, ]|\.\.\.", row[0])[1]
 
 
 def _code_list(names: Iterable[str]) -> str:
@@ -335,16 +365,10 @@ def _parsers() -> dict[str, Any]:
 
 
 def commands() -> str:
-    """Return the page of commands, with the text, options and an example of their `--help`."""
-    parts = [
-        "# Commands",
-        _COMMANDS.format(len(_parsers())),
-        "\n".join(
-            f"- {panel}: {', '.join(f'[`{x}`](#clwl-{x})' for x in names)}"
-            for panel, names in PANELS.items()
-        ),
-    ]
-    options = [_option_row(option) for name in _parsers() for option in _own_parameters(name)]
+    """Return the page of commands, with the summary and the options of their `--help`."""
+    parts = ["# Commands", _COMMANDS.format(len(_parsers()))]
+    described = [name for name in _parsers() if name not in SIMULATORS]
+    options = [_option_row(option) for name in described for option in _own_parameters(name)]
     shared = _repeated_rows(options, at_least=2)
     for panel, names in PANELS.items():
         parts.append(f"## {panel}")
@@ -356,36 +380,37 @@ def commands() -> str:
 
 
 _OPTION_HEAD: Final = ("option", "description")
-# Each option's help must stand alone, but the page states these two once.
+# Each option's help must stand alone, but the page states these once.
 _REPEATABLE: Final = " May be repeated."
-_TIMESTAMP_FORMAT: Final = " (ISO 8601 with Z or an offset)"
+_GLOSSES: Final = re.compile(r" \(ISO 8601 with Z or an offset\)| \(stored cluster configuration\)")
 _ENDS: Final = """\
 With `--json`, standard output contains exactly one JSON document. Progress, logs and errors go to
-standard error.
-
-An error starts with `clwl:` and states the problem, then the fix. `--verbose` adds the
-traceback."""
+standard error."""
 
 
 def _command_section(name: str, shared: Sequence[Row]) -> Iterable[str]:
-    text, _, after = _parsers()[name].help.partition("[bold]Examples[/bold]")
-    examples = [_without_rich_markup(x).strip() for x in after.split("\n\n") if x.strip()]
-    parameters = _own_parameters(name)
-    arguments = [x.metavar for x in parameters if not x.opts[0].startswith("-")]
-    yield f"### clwl {name}"
-    if arguments:
-        yield f"`clwl {name} {' '.join(arguments)} [OPTIONS]`"
+    text = _parsers()[name].help.partition("[bold]Examples[/bold]")[0]
     summary, *details = (_as_markdown(x) for x in text.split("\n\n") if x.strip())
+    yield f"### clwl {name}"
     yield summary
-    if name in EXPLAINED_BY_GUIDES:
-        details = [paragraph for paragraph in details if "Exits with code" in paragraph]
-    yield from details
-    if examples:
-        # A bare command, such as `clwl ask`, shows nothing that the heading does not.
-        example = next((x for x in examples if " --" in x), examples[0])
-        yield f"```sh\n{example}\n```"
-    rows = [_option_row(parameter) for parameter in parameters]
-    yield from _own_and_shared(_OPTION_HEAD, rows, shared, "Shared options")
+    if name in DETAILED_COMMANDS:
+        yield from details
+    else:
+        yield from re.findall(r"Exits with code .*?\.(?= |$)", " ".join(details))
+    rows = [_option_row(parameter) for parameter in _own_parameters(name)]
+    if name in SIMULATORS:
+        yield f"Options, which `--help` describes: {_code_list(map(_bare_name, rows))}."
+        return
+    settable = [row for row in rows if row not in shared and _is_setting(_bare_name(row))]
+    own = [row for row in rows if row not in settable]
+    yield from _own_and_shared(_OPTION_HEAD, own, shared, "Shared options")
+    if settable:
+        names = _code_list(row[0].strip("`") for row in settable)
+        yield f"These override the [settings](settings.md) of the same name: {names}."
+
+
+def _is_setting(flag: str) -> bool:
+    return flag.removeprefix("--").replace("-", "_") in settings.Settings.model_fields
 
 
 def _command_parameters(name: str) -> list[Any]:
@@ -402,6 +427,8 @@ def _own_parameters(name: str) -> list[Any]:
 def _option_row(option: Any) -> Row:  # noqa: ANN401  (typer exports no type)
     flags = [x for x in (*option.opts, *option.secondary_opts) if x.startswith("-")]
     usage = f"{', '.join(flags)} {option.metavar or ''}".strip()
+    if flags and flags[0] in ALIKE_OPTIONS:
+        return f"`{usage}`", ALIKE_OPTIONS[flags[0]]
     text = _as_markdown(option.help or "")
     if option.required and "Required" not in text:
         text += " Required."
@@ -410,7 +437,7 @@ def _option_row(option: Any) -> Row:  # noqa: ANN401  (typer exports no type)
     if text.endswith(_REPEATABLE):
         usage += "..."
         text = text.removesuffix(_REPEATABLE)
-    return f"`{usage}`", text.replace(_TIMESTAMP_FORMAT, "")
+    return f"`{usage}`", _GLOSSES.sub("", text)
 
 
 def all_settings() -> str:
@@ -434,7 +461,9 @@ def all_settings() -> str:
         table_name, dot, key = name.partition(".")
         default = defaults[table_name][key] if dot else defaults[name]
         text_default = "a table" if isinstance(default, Mapping) else f"`{json.dumps(default)}`"
-        parts += [f"## {name}", f"Default: {text_default}", _as_markdown(comment)]
+        # The commands' page has each option.
+        text = re.sub(r" \(option --[\w-]+\)", "", comment)
+        parts += [f"## {name}", f"Default: {text_default}", _as_markdown(text)]
     return _join_paragraphs(parts)
 
 
@@ -461,87 +490,67 @@ def tables() -> str:
     """Return the page of the lake's tables and their columns, with the main ones first."""
     public = [x for x in TABLES.values() if x.name not in INTERNAL and x is not LEDGER]
     main = [x for x in public if x.comment.startswith(FOR_ANALYSTS)]
-    outlined = [x for x in public if x.name in OUTLINED_TABLES]
-    others = [x for x in public if x not in (*main, *outlined)]
-    shared = _repeated_rows((row for x in others for row in _column_rows(x)), at_least=3)
-    main_views = _link_list(MAIN_VIEWS, "views.md")
+    others = [x for x in public if x.name in DESCRIBED_TABLES]
+    shared = _repeated_rows((row for x in (*main, *others) for row in _column_rows(x)), at_least=2)
     parts = [
         "# Tables",
         _TABLES,
         "## Tables for analysts",
-        (
-            f"Most questions need only {_link_list(x.name for x in main)}, "
-            f"or the views on them: {main_views}."
-        ),
-        *(part for declared in main for part in _table_section(declared, shared=())),
-        "## Other tables",
-        "These hold the configuration, the plans, MQ's own records, gate results and simulations.",
-        f"Routing reads a snapshot from {_code_list(x.name for x in TOPOLOGY)}.",
-        f"Delta's change data feed is on in {_code_list(x.name for x in public if x.change_feed)}.",
+        "Most questions need only these tables, or the [views](views.md) on them.",
+        *(part for declared in main for part in _table_section(declared, shared)),
+        "## Tables of the configuration",
+        "Delta's change data feed is on in `snapshots`, and in each table of the configuration.",
         *(part for declared in others for part in _table_section(declared, shared)),
         "## Shared columns",
         table(_COLUMN_HEAD, shared),
         "## Tables behind the commands",
         (
             "clwl's commands write these and report on them. You can query them too. "
-            "Their comments, which `clwl ddl` prints, describe the columns."
+            "`lake.table(NAME).printSchema()` shows the types, and `clwl ddl` describes the "
+            "columns of those that are not in the ledger."
         ),
-        *(part for declared in outlined for part in _table_outline(declared)),
+        *(part for x in public if x not in (*main, *others) for part in _table_outline(x)),
         "## Internal tables",
         _INTERNAL_TABLES,
-        f"In the ledger: {_code_list(sorted(INTERNAL & IN_LEDGER))}.",
-        f"Delta tables: {_code_list(sorted({*INTERNAL - IN_LEDGER, LEDGER.name}))}.",
     ]
     return _join_paragraphs(parts)
 
 
 def _table_section(declared: Table, shared: Sequence[Row]) -> Iterable[str]:
+    yield from _table_heading(declared)
+    if declared.name == "rejected_messages":
+        yield "It also has the columns of [`messages`](#messages), except `kept_values`."
+    yield from _own_and_shared(_COLUMN_HEAD, _column_rows(declared), shared, "Shared columns")
+
+
+def _table_heading(declared: Table) -> list[str]:
     sentences = [f"{_as_markdown(declared.comment.removeprefix(FOR_ANALYSTS))}."]
     if declared.keys:
         sentences.append(f"Key: {_code_list(declared.keys)}.")
     if declared.name in IN_LEDGER:
         sentences.append("Its rows are in [the ledger](../contract.md#the-ledger).")
-    if declared.by_anyone:
-        sentences.append(
-            "Your own programs can write this table: "
-            "see [load messages](../how-to/load-messages.md)."
-        )
-    yield f"### {declared.name}"
-    yield " ".join(sentences)
-    if copied := _columns_from_messages(declared):
-        yield f"It has these columns of [`messages`](#messages): {_code_list(copied)}."
-    yield from _own_and_shared(_COLUMN_HEAD, _column_rows(declared), shared, "Shared columns")
+    return [f"### {declared.name}", " ".join(sentences)]
 
 
 def _table_outline(declared: Table) -> list[str]:
-    columns = _code_list(column.name for column in declared.columns)
-    return [f"### {declared.name}", f"{_as_markdown(declared.comment)}.", f"Columns: {columns}."]
-
-
-def _columns_from_messages(declared: Table) -> list[str]:
-    if declared.name != "rejected_messages":
-        return []
-    in_messages = {column.name for column in TABLES["messages"].columns}
-    return [column.name for column in declared.columns if column.name in in_messages]
+    others = [column.name for column in declared.columns if column.name not in declared.keys]
+    title = "Other columns" if declared.keys else "Columns"
+    return [*_table_heading(declared), f"{title}: {_code_list(others)}."]
 
 
 def _column_rows(declared: Table) -> list[Row]:
-    copied = _columns_from_messages(declared)
+    copied = TABLES["messages"].columns if declared.name == "rejected_messages" else ()
     return [
-        (_column_label(column, declared), _as_markdown(column.comment))
+        (_column_label(column), _as_markdown(column.comment))
         for column in declared.columns
-        if column.name not in copied
+        if column.name not in {x.name for x in copied}
     ]
 
 
-def _column_label(column: Column, declared: Table) -> str:
-    """Return a column's name, with its flags and any type other than string."""
-    words = [] if column.type == "string" else [_as_markdown(column.type)]
-    if column.optional:
-        words.append("optional")
-    if column.check and not declared.by_anyone:
-        words.append("checked")
-    return f"`{column.name}` ({', '.join(words)})" if words else f"`{column.name}`"
+def _column_label(column: Column) -> str:
+    """Return a column's name, with any type other than string."""
+    name = f"`{column.name}`"
+    return name if column.type == "string" else f"{name} ({_as_markdown(column.type)})"
 
 
 _AS_IN: Final = re.compile(r"As in (\w+)(.*)")
@@ -550,41 +559,29 @@ _AS_IN: Final = re.compile(r"As in (\w+)(.*)")
 
 def views() -> str:
     """Return the page of SQL views and built-in questions."""
-    internal = {name for name, view in all_views().items() if view.title.startswith(INTERNAL_VIEW)}
-    behind_questions = sorted(all_views().keys() - {*MAIN_VIEWS, *GUIDE_VIEWS, *internal})
+    public = [name for name, x in all_views().items() if not x.title.startswith(INTERNAL_VIEW)]
+    shared = _repeated_rows((row for name in MAIN_VIEWS for row in _view_rows(name)), at_least=2)
     parts = ["# Views and questions", _VIEWS, "## Views for analysts", f"{_link_list(MAIN_VIEWS)}."]
     for name in MAIN_VIEWS:
-        columns = all_views()[name].columns
-        rows = [(f"`{x}`", _as_markdown(_description_in_place(name, x))) for x in columns]
-        parts += [*_view_heading(name), table(_COLUMN_HEAD, rows)]
+        parts += _view_heading(name)
+        parts += _own_and_shared(_COLUMN_HEAD, _view_rows(name), shared, "Shared columns")
     questions = [(f"`{x.name}`", _as_markdown(x.question)) for x in all_questions().values()]
     parts += [
+        "## Shared columns",
+        table(_COLUMN_HEAD, shared),
         "## Questions",
-        (
-            "`clwl ask NAME` explains the rows and columns below each answer. "
-            "`clwl ask --json` lists those explanations for all questions."
-        ),
+        "`clwl ask NAME` explains the rows and columns below each answer.",
         table(("`clwl ask`", "question"), questions),
         "## Other views",
-        f"{_link_list(GUIDE_VIEWS)}.",
     ]
-    for name in GUIDE_VIEWS:
-        parts += [*_view_heading(name), table(_COLUMN_HEAD, _view_rows(name))]
-        for source, columns_of_source in _borrowed_columns(name).items():
-            page = "tables.md" if source in TABLES else ""
-            parts.append(f"From {_link_list([source], page)}: {_code_list(columns_of_source)}.")
-    parts += [
-        "## Views behind the questions",
-        "You can query these too. `clwl ask --views` describes their columns.",
-    ]
-    for name in behind_questions:
+    for name in sorted({*public} - {*MAIN_VIEWS}):
         parts += [*_view_heading(name), f"Columns: {_code_list(all_views()[name].columns)}."]
-    parts += [
-        "## Internal views",
-        "The other views are built from these. You do not need to query them.",
-        f"{_code_list(sorted(internal))}.",
-    ]
     return _join_paragraphs(parts)
+
+
+def _view_rows(name: str) -> list[Row]:
+    columns = all_views()[name].columns
+    return [(f"`{x}`", _as_markdown(_description_in_place(name, x))) for x in columns]
 
 
 def _view_heading(name: str) -> list[str]:
@@ -594,7 +591,7 @@ def _view_heading(name: str) -> list[str]:
 
 def _description_in_place(source: str, column: str) -> str:
     """Describe a column of a table or view without sending the reader to another one."""
-    if own := MAIN_COLUMNS.get(f"{source}.{column}"):
+    if own := MAIN_COLUMNS.get(f"{source}.{column}") or MAIN_COLUMNS.get(column):
         return own
     if source in TABLES:
         comment = next(x.comment for x in TABLES[source].columns if x.name == column)
@@ -602,26 +599,6 @@ def _description_in_place(source: str, column: str) -> str:
         comment = all_views()[source].columns[column]
     reference = _AS_IN.fullmatch(comment)
     return _description_in_place(reference[1], column) + reference[2] if reference else comment
-
-
-def _borrowed_columns(name: str) -> dict[str, list[str]]:
-    """Return a view's columns that equal those of a described table or view, by its name."""
-    by_source: dict[str, list[str]] = {}
-    for column, comment in all_views()[name].columns.items():
-        reference = _AS_IN.fullmatch(comment)
-        if reference and not reference[2] and reference[1] not in INTERNAL:
-            by_source.setdefault(reference[1], []).append(column)
-    # A single column is as short to describe as to refer to.
-    return {source: columns for source, columns in by_source.items() if len(columns) > 1}
-
-
-def _view_rows(name: str) -> list[Row]:
-    borrowed = {column for columns in _borrowed_columns(name).values() for column in columns}
-    return [
-        (f"`{column}`", _as_markdown(_description_in_place(name, column)))
-        for column in all_views()[name].columns
-        if column not in borrowed
-    ]
 
 
 _SCOPES: Final = {
@@ -645,19 +622,27 @@ def gates() -> str:
 
 
 def _gate_sections(found: Gates) -> Iterable[str]:
-    head = ("gate", "severity", "requirement")
+    head = ("gate", "requirement")
     if found.expectations:
-        yield "These check the keys and values of single tables:"
-        yield table(head, map(_gate_row, found.expectations))
+        yield "These check the keys and values of single tables, such as MQ's names and ranges."
+        for severity, same in _by_severity(found.expectations).items():
+            yield f"{severity}: {_code_list(gate.words.id for gate in same)}."
     for suite in dict.fromkeys(rule.suite for rule in found.rules):
         yield f"### {suite}"
-        yield table(head, (_gate_row(rule) for rule in found.rules if rule.suite == suite))
+        for severity, same in _by_severity(x for x in found.rules if x.suite == suite).items():
+            yield f"{severity}:"
+            yield _descriptions(
+                head, [(f"`{x.words.id}`", _as_markdown(x.words.title)) for x in same]
+            )
 
 
-def _gate_row(gate: Any) -> Row:  # noqa: ANN401  (an expectation or a rule)
-    is_lint = getattr(gate.words, "kind", "") == "lint"
-    severity = f"{gate.severity.value}, lint" if is_lint else gate.severity.value
-    return f"`{gate.words.id}`", severity, _as_markdown(gate.words.title)
+def _by_severity(found: Iterable[Any]) -> dict[str, list[Any]]:
+    """Group expectations or rules under a caption with their severity."""
+    groups: dict[str, list[Any]] = {}
+    for gate in found:
+        in_lint = ", also in `clwl lint`" if getattr(gate.words, "kind", "") == "lint" else ""
+        groups.setdefault(f"Severity `{gate.severity.value}`{in_lint}", []).append(gate)
+    return groups
 
 
 def rules() -> str:
@@ -667,8 +652,7 @@ def rules() -> str:
         _RULES,
     ]
     numbers = dict.fromkeys(x for order in ORDER.values() for step in order for x in step)
-    rows = [(str(x), BY_NUMBER[x].title, BY_NUMBER[x].eliminates) for x in numbers]
-    parts.append(table(("number", "checks", "eliminates"), rows))
+    parts.append(table(("number", "name"), ((str(x), BY_NUMBER[x].title) for x in numbers)))
     for algorithm, order in ORDER.items():
         steps = ["/".join(map(str, step)) for step in order]
         parts += [f"## `--algorithm {algorithm.value}`", f"Order: {', '.join(steps)}."]
@@ -688,17 +672,11 @@ def reasons() -> str:
         "## Rejected messages",
         "Values of `rejected_messages.error`. The first one that applies is used.",
         table(("error", "why"), ((f"`{x}`", why_rejected(x)) for x in vocabulary.RejectError)),
-        "## Channel status",
-        "Rules 8 to 11 keep only the channels in the best (lowest) tier present.",
-        table(
-            ("status", "tier"),
-            ((f"`{x}`", str(y)) for x, y in vocabulary.STATUS_TIERS.items()),
-        ),
         "## Enumerated values",
         table(
             ("type", "values"),
             (
-                (_as_markdown(x.__doc__ or ""), ", ".join(f"`{y.value}`" for y in x))
+                (_as_markdown(re.split(r"[;:]| \(SEM", x.__doc__ or "")[0]), _code_list(x))
                 for x in _vocabulary_enums()
             ),
         ),
@@ -707,9 +685,9 @@ def reasons() -> str:
 
 
 def _vocabulary_enums() -> list[type[StrEnum]]:
-    """Return the enumerations of `vocabulary` that have no section of their own."""
+    """Return the enumerations of `vocabulary` that the manual does not list elsewhere."""
     kinds = [x for x in vars(vocabulary).values() if isinstance(x, type) and issubclass(x, StrEnum)]
-    return [x for x in kinds if x not in (StrEnum, vocabulary.RejectError)]
+    return [x for x in kinds if x not in (StrEnum, *DESCRIBED_ENUMS)]
 
 
 def python_api() -> str:
@@ -740,7 +718,8 @@ def python_api() -> str:
         parts += _api_section(_definition(options), "")
     parts += ["## Exits", (workload_exit.__doc__ or "").partition("\n\nSource:")[0]]
     for example in (exit_examples.prefer_channel, exit_examples.prefer_qmgr):
-        parts += _api_section(_definition(example), f"{exit_examples.__name__}.")
+        summary = _paragraphs(_definition(example))[0]
+        parts.append(f"`{exit_examples.__name__}:{example.__name__}`: {summary}")
     return _join_paragraphs(parts)
 
 
@@ -763,34 +742,38 @@ def _class_section(node: ast.ClassDef, prefix: str, shared: Sequence[Row]) -> It
     # GitHub's anchors ignore case, so cw.Topology needs another heading than cw.topology.
     yield f"### class {prefix}{node.name}"
     paragraphs = [x for x in _paragraphs(node) if not x.startswith("Attributes:")]
+    # The page leaves most methods' errors to `help`.
+    paragraphs = [x.replace(" Other errors are listed with each method.", "") for x in paragraphs]
     yield from map(_docstring_paragraph, paragraphs)
     bases = [ast.unparse(base) for base in node.bases]
-    if bases and bases not in (["TypedDict"], ["LakeAnswer"]):
+    if bases and bases not in (["TypedDict"], ["LakeAnswer"], ["Exception"]):
         yield f"Extends {_code_list(bases)}."
     attributes = _attribute_rows(node)
     if command := _OPTIONS_OF_COMMANDS.get(node.name):
         yield f"{', '.join(name for name, _ in attributes)}."
-        yield f"They mean the same as the options of {_command_link(command)}."
+        yield f"They mean the same as the [options of `{command}`](commands.md#clwl-{command})."
+    elif node.name in TOOL_RESULTS:
+        yield f"Attributes: {', '.join(name for name, _ in attributes)}."
     elif attributes:
-        yield table(("attribute", "description"), attributes)
+        yield _descriptions(("attribute", "description"), attributes)
     for method in _public_members(node):
-        if not _is_property(method):
+        if not _is_property(method) and method.name != "to_json":
             yield f"#### {node.name}.{method.name}"
             yield from _function_text(method, f"{node.name}.", shared)
 
 
 def _attribute_rows(node: ast.ClassDef) -> list[tuple[str, str]]:
-    """Return a class's public fields and properties, with their types and descriptions."""
+    """Return a class's public fields and properties, with their descriptions."""
     described = dict(_entries(node, "Attributes"))
     rows = []
     for field in node.body:
         if isinstance(field, ast.AnnAssign) and not ast.unparse(field).startswith("_"):
-            description = described.pop(f"`{ast.unparse(field.target)}`", "")
-            rows.append((f"`{ast.unparse(field)}`", description))
+            name = f"`{ast.unparse(field.target)}`"
+            rows.append((name, described.pop(name, "")))
     rows += described.items()
     for member in filter(_is_property, _public_members(node)):
         description = _as_markdown(ast.get_docstring(member) or "")
-        rows.append((f"`{member.name}: {_return_type(member)}`", description))
+        rows.append((f"`{member.name}`", description))
     return rows
 
 
@@ -804,18 +787,34 @@ def _is_property(node: ast.FunctionDef) -> bool:
 
 def _function_text(node: ast.FunctionDef, prefix: str, shared: Sequence[Row]) -> Iterable[str]:
     """Yield a function's signature and docstring, without the arguments described elsewhere."""
-    yield f"```py\n{_signature(node, f'{prefix}{node.name}')}\n```"
-    for paragraph in _paragraphs(node):
+    name = f"{prefix}{node.name}"
+    is_main = name in MAIN_CALLS
+    yield f"```py\n{_signature(node, name)}\n```" if is_main else f"`{_call(node, name)}`"
+    paragraphs = _paragraphs(node)
+    if not is_main:
+        paragraphs = [x for x in paragraphs if not x.startswith((">>>", "Raises:"))]
+        if _is_lake_method(node) and (command := _command_of(node)) in _parsers():
+            paragraphs[0] = f"Runs [`clwl {command}`](commands.md#clwl-{command})."
+    for paragraph in paragraphs:
         if paragraph.startswith("Args:"):
-            rows = [row for row in _described_arguments(node) if row not in shared]
-            if rows:
-                yield table(("argument", "description"), rows)
-            if _arguments_like_options(node):
-                yield f"Other arguments: see {_command_link(_command_of(node))}."
+            if rows := [row for row in _described_arguments(node) if row not in shared]:
+                yield _descriptions(("argument", "description"), rows)
         elif paragraph.startswith("Raises:"):
-            yield from (f"**Raises** {name}: {text}" for name, text in _entries(node, "Raises"))
+            yield from (f"**Raises** {error}: {text}" for error, text in _entries(node, "Raises"))
         else:
             yield _docstring_paragraph(paragraph)
+
+
+def _call(node: ast.FunctionDef, name: str) -> str:
+    """Return a function's signature on one line, without `self` and the types of its arguments."""
+    arguments = copy.deepcopy(node.args)
+    for argument in ast.walk(arguments):
+        if isinstance(argument, ast.arg) and argument is not arguments.kwarg:
+            argument.annotation = None
+    listed = ast.unparse(arguments).removeprefix("self").removeprefix(", ")
+    returns = _return_type(node)
+    # The introduction says that this is the usual result.
+    return f"{name}({listed})" + ("" if returns.startswith("Result[") else f" -> {returns}")
 
 
 def _described_arguments(node: ast.FunctionDef | ast.ClassDef) -> list[Row]:
@@ -834,10 +833,6 @@ def _is_lake_method(node: ast.FunctionDef) -> bool:
     return node in _definition(cw.OpenLake).body
 
 
-def _command_link(command: str) -> str:
-    return f"[`clwl {command}`](commands.md#clwl-{command})"
-
-
 def _command_of(node: ast.FunctionDef) -> str:
     return node.name.replace("_", "-")
 
@@ -851,7 +846,7 @@ def _arguments_like_options(node: ast.FunctionDef) -> list[str]:
     return [
         f"`{argument.arg}`"
         for argument in (*node.args.args, *node.args.kwonlyargs)
-        if f"--{argument.arg.replace('_', '-')}" in flags
+        if flags & {f"--{argument.arg.replace('_', '-')}", _RENAMED_OPTIONS.get(argument.arg)}
         and f"{node.name}.{argument.arg}" not in UNLIKE_OPTIONS
         and not _PYTHON_TYPES.search(ast.unparse(argument))
     ]
@@ -905,10 +900,6 @@ def _docstring_paragraph(text: str) -> str:
 
 def _join_paragraphs(parts: Iterable[str]) -> str:
     return "\n\n".join(parts) + "\n"
-
-
-def _without_rich_markup(text: str) -> str:
-    return re.sub(r"\[/?(?:bold|dim|italic)\]", "", text)
 
 
 def _as_markdown(text: str) -> str:

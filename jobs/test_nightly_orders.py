@@ -10,7 +10,26 @@ from pyspark.sql import SparkSession
 
 import clwl_spark as cw
 
-SAMPLES = Path(__file__).parents[1] / "data/samples/orders"
+TABLES = {
+    "queue_managers": pd.DataFrame({"qmgr": ["SHOP", "DEPOT1", "DEPOT2"]}),
+    "cluster_channels": pd.DataFrame(
+        {
+            "qmgr": ["SHOP", "DEPOT1", "DEPOT2"],
+            "channel": ["SALES.SHOP", "SALES.DEPOT1", "SALES.DEPOT2"],
+            "cluster": "SALES",
+            "clwlwght": [50, 60, 30],
+        }
+    ),
+    "queues": pd.DataFrame(
+        {
+            "qmgr": ["DEPOT1", "DEPOT2"],
+            "queue": "ORDERS",
+            "cluster": "SALES",
+            "qtype": "QLOCAL",
+            "defbind": "NOTFIXED",
+        }
+    ),
+}
 DAY = date(2026, 9, 14)
 
 
@@ -26,8 +45,8 @@ def test_a_day_that_is_run_again_has_the_corrected_orders_and_topology(tmp_path:
 
     with cw.lake(tmp_path, create=True) as lake:
         spark = lake.table("snapshots").sparkSession
-        for file in (SAMPLES / "topology").iterdir():
-            publish(spark, file.stem, pd.read_csv(file).assign(captured_at="2026-09-14T00:00Z"))
+        for table, rows in TABLES.items():
+            publish(spark, table, rows.assign(captured_at="2026-09-14T00:00Z"))
         publish(spark, "channel_status", status.assign(captured_at="2026-09-14T10:00Z"))
         publish(spark, "orders", orders.assign(sent_to=["ORDERS", "ORDERS", "ORDRES"]))
         with pytest.raises(cw.GateError):

@@ -1,15 +1,34 @@
 """Unit tests of route_orders.py. They run on the embedded engine, so they need no Java."""
 
 from collections.abc import Iterator
-from pathlib import Path
 
+import pandas as pd
 import pytest
 from pyspark.sql import DataFrame
 from route_orders import check_delivered, route_orders
 
 import clwl_spark as cw
 
-TABLES = Path(__file__).parents[1] / "data/samples/orders/topology"
+TABLES = {
+    "queue_managers": pd.DataFrame({"qmgr": ["SHOP", "DEPOT1", "DEPOT2"]}),
+    "cluster_channels": pd.DataFrame(
+        {
+            "qmgr": ["SHOP", "DEPOT1", "DEPOT2"],
+            "channel": ["SALES.SHOP", "SALES.DEPOT1", "SALES.DEPOT2"],
+            "cluster": "SALES",
+            "clwlwght": [50, 60, 30],
+        }
+    ),
+    "queues": pd.DataFrame(
+        {
+            "qmgr": ["DEPOT1", "DEPOT2"],
+            "queue": "ORDERS",
+            "cluster": "SALES",
+            "qtype": "QLOCAL",
+            "defbind": "NOTFIXED",
+        }
+    ),
+}
 
 
 @pytest.fixture(scope="module")

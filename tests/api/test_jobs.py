@@ -1,18 +1,17 @@
 """The Python API in a scheduled job, with its own session and continuous routing."""
 
-from pathlib import Path
+from datetime import UTC, datetime
 
 import pandas as pd
 import pytest
-from cli.readme_commands import steps_of
 from prometheus_client import generate_latest
+from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark import api
 
 pytestmark = pytest.mark.full
 
-PAGE = Path(__file__).parents[2] / "docs/how-to/pipeline.md"
 START = "2026-03-02T00:00:00Z"
 MQSC = """\
 ALTER QMGR REPOS(K)
@@ -22,12 +21,40 @@ DEFINE QLOCAL(Q) CLUSTER(K) DEFBIND(NOTFIXED)
 
 
 def predict(spark, place):
-    """Run the manual's `job.py`."""
-    steps = steps_of(PAGE.read_text(encoding="utf-8"))
-    (source,) = (step.what for step in steps if step.kind == "file" and "def predict" in step.what)
-    job = {}
-    exec(source, job)  # noqa: S102
-    return job["predict"](spark, place)
+    """Route 600 orders, and return the number of messages for each queue manager."""
+    qmgrs = spark.createDataFrame([("APP",), ("QM1",), ("QM2",)], "qmgr string")
+    channels = spark.createDataFrame(
+        [
+            ("APP", "TO.APP", "SALES", 50),
+            ("QM1", "TO.QM1", "SALES", 50),
+            ("QM2", "TO.QM2", "SALES", 25),
+        ],
+        "qmgr string, channel string, cluster string, clwlwght int",
+    )
+    queues = spark.createDataFrame(
+        [(qmgr, "ORDERS", "QLOCAL", "SALES", "NOTFIXED") for qmgr in ("QM1", "QM2")],
+        "qmgr string, queue string, qtype string, cluster string, defbind string",
+    )
+    messages = spark.range(1, 601).select(
+        F.lit("APP").alias("qmgr"),
+        F.col("id").alias("put_seq"),
+        F.lit("2026-03-02T09:00:00Z").alias("put_time"),
+        F.lit("ORDERS").alias("object_name"),
+    )
+
+    with cw.lake(place, spark=spark, create=True) as lake:
+        topology = {"queue_managers": qmgrs, "cluster_channels": channels, "queues": queues}
+        lake.ingest_frames(topology, "monday", valid_from=datetime(2026, 3, 2, tzinfo=UTC))
+        lake.validate("monday").raise_if_failed()
+
+        load = lake.load_frame(messages, feed="orders", period="2026-03-02")
+        lake.route()
+        lake.validate(outcomes=True).raise_if_failed()
+
+        puts = lake.view("puts").where(F.col("load_id") == load.load_id)
+        if not puts.where("NOT has_arrived").isEmpty():
+            raise RuntimeError("some messages would not arrive")
+        return dict(puts.groupBy("final_qmgr").count().orderBy("final_qmgr").collect())
 
 
 @pytest.mark.slow

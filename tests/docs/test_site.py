@@ -59,16 +59,19 @@ def test_no_two_sections_of_a_page_share_an_anchor(made):
         assert len(anchors) == len(set(anchors)), path
 
 
-def test_the_reference_has_all_that_the_code_has(made):
+def test_the_reference_has_all_that_the_code_has(made, generator):
+    prefix = generator["INTERNAL_VIEW"]
+    internal = {
+        "tables": INTERNAL | {LEDGER.name},
+        "views": {name for name, view in all_views().items() if view.title.startswith(prefix)},
+    }
     assert named(made["reference/commands.md"], COMMANDS, "# clwl {0}\n") == []
     assert named(made["reference/settings.md"], Settings.model_fields) == []
     for kind, names in (("tables", TABLES), ("views", all_views())):
-        page = made[f"reference/{kind}.md"]
-        internal = set(re.findall(r"`(\w+)`", section(page, f"Internal {kind}"))) - {"_clwl_"}
-        assert set(named(page, names)) == internal
+        assert set(named(made[f"reference/{kind}.md"], names)) == internal[kind]
     assert named(made["reference/views.md"], all_questions(), "| `{0}` |") == []
     gates = [x for scope in GateScope for x in load_gates(scope).ids]
-    assert named(made["reference/gates.md"], gates, "| `{0}` |") == []
+    assert named(made["reference/gates.md"], gates, "`{0}`") == []
     assert named(made["reference/reasons.md"], [*REASON_TEXTS, *RejectError], "{0}") == []
 
 
@@ -76,8 +79,8 @@ def test_the_python_reference_has_each_export_with_its_signature(made):
     page = made["reference/python.md"]
     assert named(page, cw.__all__, " cw.{0}\n") == []
     methods = [x for x, y in vars(cw.OpenLake).items() if callable(y) and x[0] != "_"]
-    assert named(page, methods, "\nOpenLake.{0}(") == []
-    assert "OpenLake.diff(before: str, after: str) -> Result[SnapshotDiff]" in page
+    assert named(page, methods, "OpenLake.{0}(") == []
+    assert "`OpenLake.table(name) -> DataFrame`" in page
     assert "    state: DataFrame = None,\n    return_state: bool = False,\n" in page
 
 
@@ -96,22 +99,26 @@ def test_guides_templates_and_messages_use_the_daily_hop_limit():
 def test_each_public_table_and_view_lists_all_its_columns(made, generator):
     for name in TABLES.keys() - INTERNAL - {LEDGER.name}:
         columns = [column.name for column in TABLES[name].columns]
-        assert named(section(made["reference/tables.md"], name), columns, "`{0}`") == [], name
+        text = section(made["reference/tables.md"], name)
+        if name == "rejected_messages":
+            text += section(made["reference/tables.md"], "messages")
+        assert named(text, columns, "`{0}`") == [], name
     for name, view in all_views().items():
         if not view.title.startswith(generator["INTERNAL_VIEW"]):
             assert named(section(made["reference/views.md"], name), view.columns, "`{0}`") == []
 
 
-def test_the_main_views_describe_each_column_in_place(made, generator):
+def test_the_main_views_describe_each_column_on_their_page(made, generator):
+    page = made["reference/views.md"]
     for name in generator["MAIN_VIEWS"]:
-        text = section(made["reference/views.md"], name)
-        assert named(text, all_views()[name].columns, "\n| `{0}` | ") == []
+        text = section(page, name) + section(page, "Shared columns")
+        assert set(all_views()[name].columns) <= set(re.findall(r"(?m)^[|-] `(\w+)`", text))
         assert "as in " not in text.lower()
 
 
 def test_the_sql_describes_the_columns_that_the_reference_only_names(generator):
     statements = cw.ddl("lake").to_json()["ddl"]
-    for name in (INTERNAL - IN_LEDGER) | {LEDGER.name} | generator["OUTLINED_TABLES"]:
+    for name in TABLES.keys() - IN_LEDGER - generator["DESCRIBED_TABLES"]:
         assert statements[name].count(" COMMENT ") >= len(TABLES[name].columns), name
 
 
@@ -125,18 +132,19 @@ def test_each_command_lists_all_its_options(made):
 
 
 @pytest.mark.parametrize(
-    ("page", "title"), [("commands", "Shared options"), ("tables", "Shared columns")]
+    ("page", "title"),
+    [("commands", "Shared options"), ("tables", "Shared columns"), ("views", "Shared columns")],
 )
 def test_everything_that_a_section_calls_shared_is_described(made, page, title):
     text = made[f"reference/{page}.md"]
     lists = re.findall(rf"(?m)^\[{title}\]\S+ (.+)", text)
     names = {name for line in lists for name in re.findall(r"`([^`]+)`", line)}
     assert names
-    assert named(section(text, title).replace(r"\|", "|"), names, "\n| `{0}`") == []
+    assert names <= set(re.findall(r"(?m)^\| `([\w-]+)", section(text, title)))
 
 
 def test_options_and_rules_are_there_with_their_meanings(made):
-    assert r"`--duplicates by_id\|keep\|reject`" in made["reference/commands.md"]
+    assert "`--duplicates by_id|keep|reject`" in made["reference/commands.md"]
     assert named(made["reference/rules.md"], [x.title for x in RULE_DESCRIPTIONS], "{0}") == []
 
 
@@ -178,7 +186,6 @@ def test_only_the_readme_links_to_source_code():
     [
         ("pipeline.md", "nightly_orders.py", "run_night"),
         ("transform.md", "route_orders.py", "route_orders"),
-        ("transform.md", "test_route_orders.py", "test_an_order_to_an_unknown_queue_fails_the_job"),
     ],
 )
 def test_the_guides_quote_the_jobs_as_they_are(page, job, function):
