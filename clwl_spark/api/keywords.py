@@ -63,7 +63,7 @@ def current_keywords() -> Keywords:
 
 
 def with_keywords(text: str, keywords: Keywords) -> str:
-    """Replace options such as `--hops 3` with `hops=3`, unless there is no such keyword."""
+    """Replace options such as `--hops 8` with `hops=8`, unless there is no such keyword."""
     known = {**_OF_ANY_LAKE, **keywords}
 
     def replace(match: re.Match[str]) -> str:
