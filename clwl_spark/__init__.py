@@ -127,5 +127,4 @@ def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
 
 
 def __dir__() -> list[str]:
-    """List the exports, including those that are not imported yet."""
     return sorted({*globals(), *__all__, *_RESULTS})

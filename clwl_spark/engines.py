@@ -47,7 +47,6 @@ class EngineChoice:
 
 
 def running_session() -> SparkSession | None:
-    """Return the Spark session that is already active in this process, or None."""
     return SparkSession.getActiveSession()
 
 

@@ -30,7 +30,7 @@ import difflib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from importlib import import_module
-from typing import Final
+from typing import Any, Final
 
 _MOST_NAMES: Final = 8
 """Names that a message lists."""
@@ -109,7 +109,6 @@ class MissingLakeError(InputError):
     """The lake or one of its tables does not exist."""
 
     def __init__(self, table: str, where: str) -> None:
-        """Build a message that names the table, the lake and the commands that create it."""
         self.table = table
         self.where = where
         makers = " or ".join(f"`clwl {x}`" for x in MAKERS.get(table, ()))
@@ -165,7 +164,6 @@ class TopologyError(InputError):
     """A topology row has an out-of-range value, an unknown keyword or a duplicate key."""
 
     def __init__(self, table: str, column: str, value: object, row: str, reason: str) -> None:
-        """Record the table, column, value and row of the first violation."""
         self.table = table
         self.column = column
         self.value = value
@@ -285,3 +283,10 @@ def near_names(wanted: str, names: Sequence[str]) -> str:
     """Join the names that equal `wanted` ignoring case, or else the first few, for an error."""
     near = [x for x in names if x.upper() == wanted.upper()] or names[:_MOST_NAMES]
     return ", ".join(near) + (", ..." if len(names) > len(near) else "")
+
+
+def describe_invalid(error: Mapping[str, Any]) -> str:
+    """Return where one of pydantic's errors is, if that is known, and its message."""
+    location = ".".join(map(str, error["loc"]))
+    message = str(error["msg"]).removeprefix("Value error, ")
+    return f"{location}: {message}" if location else message

@@ -111,7 +111,6 @@ def configure_logs(form: LogFormat, loudness: Loudness, *, for_reader: bool = Fa
 
 
 def _without_secrets(_logger: object, _name: str, event: EventDict) -> EventDict:
-    """Replace the secrets in a log event's strings with ***."""
     return {x: without_secrets(y) if isinstance(y, str) else y for x, y in event.items()}
 
 
@@ -123,7 +122,6 @@ def _sentence_first(_logger: object, name: str, event: EventDict) -> EventDict:
 
 
 def _lowest_level(loudness: Loudness, *, quiet_terminal: bool) -> int:
-    """Return the lowest log level to print for --quiet, --verbose or neither."""
     if loudness is Loudness.NORMAL:
         return logging.WARNING if quiet_terminal else logging.INFO
     return logging.ERROR if loudness is Loudness.QUIET else logging.DEBUG

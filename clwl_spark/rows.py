@@ -8,6 +8,7 @@ Row = dict[str, Any]
 
 _Item = TypeVar("_Item")
 _Key = TypeVar("_Key")
+_Number = TypeVar("_Number", int, float)
 
 
 class HasJson(Protocol):
@@ -41,3 +42,16 @@ def without_nulls(mapping: Mapping[_Key, _Item | None]) -> dict[_Key, _Item]:
 def without_empty(mapping: Mapping[_Key, _Item | None]) -> dict[_Key, _Item]:
     """Drop the entries whose value is null, blank, zero or an empty collection."""
     return {key: value for key, value in mapping.items() if value}
+
+
+def pick(row: Mapping[_Key, _Item], keys: Iterable[_Key]) -> dict[_Key, _Item]:
+    """Select entries that must exist, in the order of `keys`."""
+    return {key: row[key] for key in keys}
+
+
+def sum_by(amounts: Iterable[tuple[_Key, _Number]]) -> dict[_Key, _Number]:
+    """Add up the amounts of each key. The keys keep the order in which they first occur."""
+    totals: dict[_Key, _Number] = {}
+    for key, amount in amounts:
+        totals[key] = totals.get(key, 0) + amount
+    return totals

@@ -123,7 +123,6 @@ class TimeSpan:
         return " ".join(f"{word} {limit}" for word, limit in limits if limit)
 
     def to_json(self) -> dict[str, str | None]:
-        """Return `since` and `until` in ISO 8601."""
         limits = {"since": self.since, "until": self.until}
         return {x: format_timestamp(y) if y else None for x, y in limits.items()}
 
@@ -134,7 +133,6 @@ ALL_TIME: Final = TimeSpan()
 def parse_since_until(
     since: TimeOption | None, until: TimeOption | None, zone: tzinfo = UTC
 ) -> tuple[datetime | None, datetime | None]:
-    """Parse `--since` and `--until`. One that was not specified stays None."""
     return (
         None if since is None else parse_time_or_age("--since", since, zone),
         None if until is None else parse_time_or_age("--until", until, zone),
@@ -142,7 +140,6 @@ def parse_since_until(
 
 
 def option_micros(option: str, given: TimeOption) -> int:
-    """Parse an option's timestamp into microseconds since 1970."""
     return to_epoch_micros(parse_time_option(option, given))
 
 

@@ -113,5 +113,4 @@ def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
 
 
 def __dir__() -> list[str]:
-    """List the exports, imported or not."""
     return sorted({*globals(), *__all__})

@@ -77,12 +77,14 @@ def with_overrides(context: Context, **overrides: Any) -> Context:  # noqa: ANN4
     return replace(context, settings=override_settings(context.settings, **overrides))
 
 
-def works_in_session_copies(lake_class: _Class) -> _Class:
-    """Decorate `OpenLake` so that its public methods leave the user's session as it is."""
+def with_wrapped_methods(lake_class: _Class) -> _Class:
+    """Decorate `OpenLake`: its public methods report skipped snapshots, in a session copy."""
     for name, method in inspect.getmembers(lake_class, inspect.isfunction):
-        # A topology keeps its session, and changes none of its settings.
-        if not name.startswith("_") and name not in ("close", "topology"):
-            setattr(lake_class, name, _work_in_session_copy(method))
+        if not name.startswith("_"):
+            wrapped = _report_skipped(method)
+            # A topology keeps its session, and changes none of its settings.
+            is_exempt = name in ("close", "topology")
+            setattr(lake_class, name, wrapped if is_exempt else _work_in_session_copy(wrapped))
     return lake_class
 
 
@@ -113,14 +115,6 @@ def _with_frames_in(spark: SparkSession, value: object) -> object:
     if isinstance(value, Mapping) and any(isinstance(item, DataFrame) for item in value.values()):
         return {name: _with_frames_in(spark, item) for name, item in value.items()}
     return value
-
-
-def reports_skipped(lake_class: _Class) -> _Class:
-    """Decorate a class so its public methods warn of newer snapshots that failed validation."""
-    for name, method in inspect.getmembers(lake_class, inspect.isfunction):
-        if not name.startswith("_"):
-            setattr(lake_class, name, _report_skipped(method))
-    return lake_class
 
 
 def _report_skipped(method: Callable[..., object]) -> Callable[..., object]:

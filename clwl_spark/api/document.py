@@ -43,6 +43,9 @@ class LakeAnswer:
     def __post_init__(self) -> None:
         vars(self)["_keywords"] = current_keywords()  # The results are frozen.
 
+    def _repr_html_(self) -> str:
+        return notebook.preformatted(repr(self))
+
     def _plain_text(self, *parts: RenderableType) -> str:
         """Render a result's text, with its period after the verdict."""
         period = [self._period.text] if self._period else []
@@ -122,9 +125,6 @@ class Result(LakeAnswer, Generic[_Value]):
         if self._text is not None:
             return self._text
         return list(terminal.document_parts(self.to_json()))
-
-    def _repr_html_(self) -> str:
-        return notebook.preformatted(repr(self))
 
     def _keys(self) -> list[str]:
         """Return the top-level keys of the JSON document; none if it is a list."""

@@ -9,6 +9,7 @@ from clwl_spark.api.results import ROUTE
 from clwl_spark.cli.commands.snapshots import SnapshotList
 from clwl_spark.lakehouse.questions.asking import QueryAnswer
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.rows import pick, without_keys
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.separation.separation import Separation
@@ -42,7 +43,7 @@ def snapshots_frame(result: SnapshotList) -> pd.DataFrame:
 def shares_frame(result: SharesResult) -> pd.DataFrame:
     """Return a pandas DataFrame with each route's share of the messages put to each queue."""
     rows = [
-        {**{x: request[x] for x in _OBJECT}, **route}
+        {**pick(request, _OBJECT), **route}
         for request in result.balance.requests
         for route in request["routes"] or [dict.fromkeys(_ROUTE)]
     ]
@@ -56,7 +57,7 @@ def sweep_frame(result: SweepResult) -> pd.DataFrame:
         for case in result.cases
         for x in case.survival.case
     ]
-    totals = {x: y for x, y in result.to_json().items() if x != "cases"}
+    totals = without_keys(result.to_json(), ["cases"])
     return _with_attrs(rows_to_pandas(rows, _CASE), **totals)
 
 
@@ -89,6 +90,5 @@ def separation_frame(result: Separation) -> pd.DataFrame:
 
 
 def _with_attrs(frame: pd.DataFrame, **attrs: object) -> pd.DataFrame:
-    """Add metadata to a pandas DataFrame's `attrs` in place, and return the DataFrame."""
     frame.attrs.update(attrs.items())
     return frame

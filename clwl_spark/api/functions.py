@@ -31,6 +31,7 @@ from clwl_spark.errors import SetupError, UsageError
 from clwl_spark.lakehouse.questions.asking import QuestionList, ViewList
 from clwl_spark.logs import start_library_logs
 from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.rows import without_keys
 from clwl_spark.snapshots.collect.client import display_script
 from clwl_spark.spark.doctor import doctor_report
 from clwl_spark.time_options import TimeOption
@@ -83,7 +84,7 @@ def review(
 
 def review_options(options: Mapping[str, Any]) -> review_command.ReviewOptions:
     """Convert the Python API's keyword arguments to the options of `clwl review`."""
-    values = {x: y for x, y in options.items() if x != "exit_function"}
+    values = without_keys(options, ["exit_function"])
     values["puts"] = as_puts(options.get("puts"))
     values |= {x: as_paths(options.get(x, ())) for x in ("script", "assertions", "traffic")}
     values |= {x: optional_path(options.get(x)) for x in ("back_out", "accept_file", "junit")}

@@ -79,7 +79,7 @@ def files(
 
     >>> cw.files("data/samples/topology").trace("SHOP1", "PARCEL.IN")
     """
-    members = [member] if isinstance(member, str) else member
+    members = as_names("member", member)
     fields = as_fields(topology_fields)
     ignore = as_names("ignore_columns", ignore_columns)
     given = Files(as_paths(paths), observer, encoding, members, fields, ignore)

@@ -74,7 +74,6 @@ _JOB_TOOLS: Final = {
 
 
 def command_module(name: str) -> ModuleType:
-    """Import and return the module that implements a `clwl` subcommand."""
     return import_module(PANELS[COMMANDS[name]][name])
 
 

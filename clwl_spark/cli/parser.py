@@ -71,7 +71,6 @@ def _clwl(
 
 
 def _typer_function(main: Callable[..., int]) -> Callable[..., int]:
-    """Wrap a command's `main` in a function that has a parameter for each flag."""
     hints = get_type_hints(main)
     common, options = hints["common"], hints["options"]
 
@@ -92,7 +91,6 @@ def _typer_function(main: Callable[..., int]) -> Callable[..., int]:
 
 
 def _build_options(options_class: type, values: Mapping[str, object]) -> object:
-    """Create an instance of an options class from the values that typer has read."""
     return options_class(
         **{
             name: x.parse(values[name]) if x.parse and values[name] is not None else values[name]
@@ -102,7 +100,6 @@ def _build_options(options_class: type, values: Mapping[str, object]) -> object:
 
 
 def _typer_parameter(option: Field[Any]) -> inspect.Parameter:
-    """Convert an options dataclass's field to a keyword parameter with typer's annotation."""
     declared: Flag = option.metadata[Flag]
     names = [x for x in declared.usage.split() if x.startswith("-")]
     info = (typer.Option if names else typer.Argument)(
@@ -129,7 +126,6 @@ def _typer_parameter(option: Field[Any]) -> inspect.Parameter:
 
 
 def _reject_blank(value: str | None) -> str | None:
-    """Return a command-line value, or raise `BadParameter` if it is empty or only whitespace."""
     if value is not None and not value.strip():
         raise typer.BadParameter("the value is blank. Specify a name")
     return value
@@ -149,13 +145,11 @@ def _unwrap_paragraphs(text: str) -> str:
 
 class _Command(TyperCommand):
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401  (typer does not export the type)
-        """Return the subcommand's flags, each with a placeholder such as N for the help."""
         return _with_placeholders(super().get_params(ctx), ctx)
 
 
 class _Group(TyperGroup):
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401
-        """Return the top-level flags, each with a placeholder such as N for the help."""
         return _with_placeholders(super().get_params(ctx), ctx)
 
 

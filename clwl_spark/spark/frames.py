@@ -182,6 +182,11 @@ def collect_rows(frame: DataFrame, limit: int | None = None) -> pa.Table:
     return to_arrow(frame if limit is None else frame.limit(limit))
 
 
+def collect_dicts(frame: DataFrame) -> list[dict[str, Any]]:
+    """Collect rows as Spark does, so a timestamp is in local time and has no zone."""
+    return [row.asDict() for row in frame.collect()]
+
+
 def distinct_values(frame: DataFrame, column: str, limit: int) -> pa.Array:
     """Return the distinct values of a column. A query returns at most `limit` of them."""
     rows = rows_at_hand(frame)

@@ -49,6 +49,11 @@ def format_timestamp(at: datetime, precision: str = "auto") -> str:
     return at.astimezone(UTC).isoformat(timespec=precision).replace("+00:00", "Z")
 
 
+def format_micros(microseconds: int, precision: str = "auto") -> str:
+    """Format microseconds since 1970 as `format_timestamp` does."""
+    return format_timestamp(from_epoch_micros(microseconds), precision)
+
+
 FIRST: Final = to_epoch_micros(datetime.min.replace(tzinfo=UTC))
 LAST: Final = to_epoch_micros(datetime.max.replace(tzinfo=UTC))
 """The first microsecond of year 1 and the last of year 9999; Delta's tables have no others."""

@@ -2,7 +2,7 @@
 
 import errno
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -23,6 +23,7 @@ _JAVA_CAUSE: Final = re.compile(
     r"^(?:: |Caused by: )(\w[\w.$]+(?:Error|Exception): .*)", re.MULTILINE
 )
 """Java's exception, for a Python traceback whose last line only says that Java failed."""
+_PY4J_LEAD_IN: Final = "An error occurred while calling"
 _ENGINE_ERRORS: Final = (PySparkException, ArrowException)
 _GRPC_ERROR: Final = re.compile(
     r"RPC that terminated.*?StatusCode\.(\w+)(?:.*?details = \"(.*?)\")?", re.DOTALL
@@ -49,8 +50,11 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
     (r"DELTA_CONFIGURE_SPARK_SESSION", errors.CONFIGURE_DELTA, BAD_INPUT),
     (OVERDRAWN, "that changes no row of outcomes or hops", BAD_INPUT),
     (r"DELTA_VIOLATE_CONSTRAINT", "a row violates a table constraint; correct it", BAD_INPUT),
-    (r"DELTA_NOT_NULL_CONSTRAINT", "a required column is null; supply a value", BAD_INPUT),
-    (r"NOT_NULL_ASSERT_VIOLATION", "a required column is null; supply a value", BAD_INPUT),
+    (
+        r"DELTA_NOT_NULL_CONSTRAINT|NOT_NULL_ASSERT_VIOLATION",
+        "a required column is null; supply a value",
+        BAD_INPUT,
+    ),
     (
         r"DELTA_FAILED_TO_MERGE_FIELDS|DELTA_METADATA_MISMATCH|DELTA_SCHEMA_CHANGED",
         (
@@ -144,7 +148,6 @@ def describe_failure(error: Exception) -> tuple[str, int]:
 
 
 def _describe_name_error(error: Exception) -> tuple[str, int] | None:
-    """Return a message and exit code for an overlong file name or non-UTF-8 text, else None."""
     if isinstance(error, OSError) and error.errno == errno.ENAMETOOLONG:
         return f"{error.filename} is too long for its file system; use a shorter name", BAD_INPUT
     if not isinstance(error, UnicodeEncodeError) or error.encoding != "utf-8":
@@ -154,7 +157,6 @@ def _describe_name_error(error: Exception) -> tuple[str, int] | None:
 
 
 def _describe_disk_error(error: Exception) -> tuple[str, int] | None:
-    """Return a message and exit code for a full disk or denied access, else None."""
     cause = _first_line(str(error))
     if errors.is_full_disk(error):
         return f"a disk is full ({cause}); free some space and run the command again", ANYTHING_ELSE
@@ -166,10 +168,11 @@ def _describe_disk_error(error: Exception) -> tuple[str, int] | None:
 
 
 def _describe_spark_error(error: PySparkException | Py4JJavaError) -> tuple[str, int]:
-    """Return a one-sentence message and exit code for a Spark error, or a clwl error it wraps."""
     text = str(error)
     if wrapped := _CLWL_ERROR.findall(text):
-        return _describe_wrapped_error(wrapped)
+        name, sentence = wrapped[-1]
+        kind = getattr(errors, name, errors.ClwlError)
+        return sentence.strip(), int(kind.exit_code)
     if advised := _find_advice(text):
         return advised
     if errors.is_full_disk(error):
@@ -205,24 +208,11 @@ def _find_advice(text: str) -> tuple[str, int] | None:
     return None
 
 
-def _describe_wrapped_error(matches: Sequence[tuple[str, str]]) -> tuple[str, int]:
-    """Return the message and exit code of a clwl error that a worker or Java wrapped in text."""
-    name, sentence = matches[-1]
-    kind = getattr(errors, name, errors.ClwlError)
-    return sentence.strip(), int(kind.exit_code)
-
-
 def _first_line(text: str) -> str:
-    """Return an error's first informative line."""
     if grpc := _GRPC_ERROR.search(text):
         return ": ".join(x.strip() for x in grpc.groups() if x).partition("\n")[0]
     lines = (line.strip() for line in text.splitlines())
-    return next((line for line in lines if line and not _is_lead_in(line)), "no message")
-
-
-def _is_lead_in(line: str) -> bool:
-    """Return whether this is py4j's opening line, which only names the Java call."""
-    return line.startswith("An error occurred while calling")
+    return next((x for x in lines if x and not x.startswith(_PY4J_LEAD_IN)), "no message")
 
 
 def _without_java_noise(line: str) -> str:

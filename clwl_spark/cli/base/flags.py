@@ -215,7 +215,6 @@ class PeriodOptions(Options):
         return TimeSpan.parse(self.since, self.until, zone) if has_date else self.span
 
     def period_read(self) -> "TimeSpan":
-        """Return the period of --since and --until."""
         return self.span
 
 

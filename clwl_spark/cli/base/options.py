@@ -90,7 +90,6 @@ def declared_flags(options_class: type) -> dict[str, Flag]:
 
 
 def _topology_tables() -> Collection[str]:
-    """Return the names of the tables that hold the cluster's configuration."""
     from clwl_spark.tables import TOPOLOGY_TABLES
 
     return TOPOLOGY_TABLES
@@ -120,13 +119,15 @@ class TableAccess:
 
     def __or__(self, later: "TableAccess") -> "TableAccess":
         """Return the access of this command and a later one, which finds the tables it needs."""
-        merged: dict[str, Any] = {}
-        for name in (x.name for x in fields(self) if x.name != "needs"):
-            own, other = getattr(self, name), getattr(later, name)
-            merged[name] = (
-                own or other if isinstance(own, bool) else (*dict.fromkeys((*own, *other)),)
-            )
-        return TableAccess(needs=self.needs, **merged)
+        return TableAccess(
+            reads=(*dict.fromkeys((*self.reads, *later.reads)),),
+            writes=(*dict.fromkeys((*self.writes, *later.writes)),),
+            routes=self.routes or later.routes,
+            is_much=self.is_much or later.is_much,
+            scans_messages=self.scans_messages or later.scans_messages,
+            needs=self.needs,
+            scans=(*dict.fromkeys((*self.scans, *later.scans)),),
+        )
 
 
 class Options:

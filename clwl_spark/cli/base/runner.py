@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import Options, TableAccess, flag, switch
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import HasJson
 
 if TYPE_CHECKING:
@@ -142,7 +143,10 @@ def execute(  # noqa: PLR0913
 
 
 def print_result(
-    screen: Screen, result: HasJson, parts: Iterable[RenderableType], period: CoveredPeriod | None
+    screen: Screen,
+    result: HasJson,
+    parts: Iterable[RenderableType],
+    period: CoveredPeriod | None = None,
 ) -> None:
     """Print a result as JSON or as text. Its period follows the verdict on the first line."""
     document = result.to_json()
@@ -187,25 +191,25 @@ def open_lake(
     is_embedded, starts_session = engine is Engine.EMBEDDED, not is_session_given()
     if plan.needs_workers:
         start_fork_server()
-    with without_panic_texts() if is_embedded and not common.verbose else nullcontext():
+    with ExitStack() as outer:
+        if is_embedded and not common.verbose:
+            outer.enter_context(without_panic_texts())
         screen = replace(open_screen(common, options, settings), engine=str(engine))
+        outer.enter_context(screen.others_to_stderr())
+        opened = outer.enter_context(plan.open(f"clwl {command}"))
+        if starts_session:
+            outer.enter_context(stopping_on_signal(opened.source.spark, verbose=common.verbose))
+        else:
+            opened = outer.enter_context(session.in_session_copy(opened))
+        context, rejected = _read_files(opened, files) if files else (opened, {})
         with (
-            screen.others_to_stderr(),
-            plan.open(f"clwl {command}") as given,
-            nullcontext(given) if starts_session else session.in_session_copy(given) as opened,
-            stopping_on_signal(opened.source.spark, verbose=common.verbose)
-            if starts_session
-            else nullcontext(),
+            failures.explaining_engine_errors(command) if is_embedded else nullcontext(),
+            session.command_scope(context, command, tables),
+            _reporting_skipped(context, screen, rejected, command) as reporting,
         ):
-            context, rejected = _read_files(opened, files) if files else (opened, {})
-            with (
-                failures.explaining_engine_errors(command) if is_embedded else nullcontext(),
-                session.command_scope(context, command, tables),
-                _reporting_skipped(context, screen, rejected, command) as reporting,
-            ):
-                yield options.narrow(context), reporting
-            where = "computed in this process, without Java" if is_embedded else "computed by Spark"
-            screen.show(Text(f"engine: {engine} ({where})", "dim"))
+            yield options.narrow(context), reporting
+        where = "computed in this process, without Java" if is_embedded else "computed by Spark"
+        screen.show(Text(f"engine: {engine} ({where})", "dim"))
 
 
 @contextmanager
@@ -327,5 +331,6 @@ def _read_files(context: Context, given: LakeOrFiles) -> tuple[Context, dict[str
     for x in rejects[:_SHOWN_REJECTS]:
         note(f"warning: {x.file}:{x.line} was skipped: {x.reason}")
     if more := len(rejects[_SHOWN_REJECTS:]):
-        note(f"warning: {more:,} more records were skipped; --json lists them all")
+        records = counted(more, "more record was", "more records were")
+        note(f"warning: {records} skipped; --json lists them all")
     return context, {"rejects": [asdict(x) for x in rejects]} if rejects else {}

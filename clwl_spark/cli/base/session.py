@@ -236,13 +236,12 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
             "no lake specified; use --lake DIR or --catalog CATALOG.SCHEMA, or set lake or "
             "catalog in the --config file"
         )
-    if needs and _is_local_folder(settings.lake) and not Path(settings.lake).is_dir():
+    if (
+        needs
+        and (bool(settings.lake) and not locations.is_uri(settings.lake) and not is_session_given())
+        and not Path(settings.lake).is_dir()
+    ):
         raise MissingLakeError(needs, f"lake {settings.lake}")
-
-
-def _is_local_folder(lake: str) -> bool:
-    """Return whether a lake's path is on this machine: not a URI, nor on a supplied session."""
-    return bool(lake) and not locations.is_uri(lake) and not is_session_given()
 
 
 def _count_traffic_rows(

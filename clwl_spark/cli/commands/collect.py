@@ -166,7 +166,6 @@ class Collection:
         return not self.replies.answered or bool(self.replies.gaps and not self.options.allow_gaps)
 
     def to_json(self) -> dict[str, Any]:
-        """Return which queue managers answered and what was stored, for `clwl collect --json`."""
         replies = self.replies
         return {
             "folder": str(replies.folder),
@@ -207,7 +206,6 @@ def run(options: CollectOptions, progress: OnProgress | None = None) -> Collecti
 
 
 def ingest_access(collection: Collection) -> TableAccess:
-    """Return which Delta tables are used to store queue managers' collected DISPLAY output."""
     folder = collection.replies.folder
     return ingest.IngestOptions([folder], folder.name).table_access()
 
@@ -257,7 +255,6 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
 
 
 def _check_range(option: str, value: int, minimum: int, maximum: int) -> int:
-    """Return an option's value, or raise `UsageError` if it is outside the inclusive range."""
     if not minimum <= value <= maximum:
         raise UsageError(f"{option} must be between {minimum} and {maximum}, not {value}")
     return value
@@ -340,7 +337,6 @@ def ingest_notes(collection: Collection) -> Iterator[str]:
 
 
 def _ingest_and_print(common: Common, collection: Collection) -> None:
-    """Open the lake, store the queue managers' replies as a snapshot, and print a summary."""
     from clwl_spark.cli.screen.snapshots import ingest_table
 
     tables = ingest_access(collection)
@@ -355,7 +351,6 @@ def _ingest_and_print(common: Common, collection: Collection) -> None:
 
 
 def _summary_lines(collection: Collection) -> Iterator[str]:
-    """Yield lines on which queue managers answered, and whether or how to create a snapshot."""
     replies = collection.replies
     count = f"{len(replies.answered):,} of {len(replies.qmgrs):,} queue manager(s)"
     yield f"Collected {count} into {replies.folder}"

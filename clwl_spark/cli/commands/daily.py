@@ -29,7 +29,6 @@ from clwl_spark.spark.filesystem.locations import Location, parse_locations, par
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
     from clwl_spark.lakehouse.job.failures import Failure
-    from clwl_spark.lakehouse.job.load import LoadResult
     from clwl_spark.lakehouse.job.result import DailyResult
     from clwl_spark.lakehouse.job.settings import JobSettings, ReportWriter, Scope
     from clwl_spark.lakehouse.job.topology_tables import TableOptions
@@ -179,7 +178,6 @@ class DailyOptions(Options):
         self._captured_at()
 
     def accepted(self) -> list[str]:
-        """Return the values of --accept and --accept-file."""
         if not self.accept_file:
             return [*self.accept]
         from clwl_spark.routing.paths.acceptance import read_accept_patterns
@@ -220,8 +218,7 @@ class DailyOptions(Options):
                 f"failures of a queue with that name, use '{name}@*'"
             )
         records = None
-        loading = self.loading()
-        if loading:
+        if loading := self.loading():
             loading = replace(loading, time_zone=zones.of_input, lake_zone=zones.of_dates)
             records = Records(self.records, loading.reading(), self.frame, loading.feed_period())
         gates = self.validating(outcomes=False).request()
@@ -240,7 +237,6 @@ class DailyOptions(Options):
         )
 
     def table_options(self) -> TableOptions:
-        """Return the options for a configuration that comes as tables."""
         from clwl_spark.lakehouse.job.topology_tables import TableOptions
 
         if not self.has_topology:
@@ -304,12 +300,6 @@ class DailyOptions(Options):
             suite_parameters=self.suite_parameters,
         )
 
-    def _reporting(self, since: datetime | None) -> Options | None:
-        if not self.report:
-            return None
-        options: Options = command_module("report").ReportOptions(self.report, since=since)
-        return options
-
     def scope(self, zone: tzinfo) -> Scope:
         """Parse --since, whose date is a day of `zone`."""
         from clwl_spark.lakehouse.job.settings import Scope
@@ -331,7 +321,6 @@ class DailyOptions(Options):
         return TimeSpan.parse("1d" if self.since == _CHANGED else self.since, None)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that any of the steps reads or writes."""
         if self.hops == 0:
             raise UsageError("--hops 0 is out of range: the verdict needs at least 1 hop")
         since = self.period_read().since
@@ -342,7 +331,9 @@ class DailyOptions(Options):
             route.RouteRunOptions(hops=self.hops),
             restate.RestateOptions(),
             self.validating(outcomes=True, since=since),
-            self._reporting(since),
+            command_module("report").ReportOptions(self.report, since=since)
+            if self.report
+            else None,
         )
         access = reduce(or_, (step.table_access() for step in steps if step))
         return replace(access, is_much=access.is_much or bool(self.topology_table))
@@ -377,7 +368,6 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:
-    """Yield the verdict, its causes, a line for each step, and the gates that failed."""
     from clwl_spark.cli.screen import daily as text
     from clwl_spark.cli.screen.terminal import Listing
     from clwl_spark.cli.screen.verdicts import doubt_lines, tolerated_lines, verdict_lines
@@ -386,7 +376,8 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     yield from verdict_lines(result.assessment)
     yield from doubt_lines(result.puts.doubts)
     yield from tolerated_lines(result.puts.tolerated)
-    yield from _empty_folder_lines(result.load)
+    for folder in result.load.summary.empty_folders if result.load else ():
+        yield f"No records in {folder}: it is empty or misspelled, so the verdict is without them."
     yield from text.new_warning_lines(result.new_warnings)
     yield from text.choice_change_lines(result.choice_changes)
     period = result.puts.period
@@ -419,9 +410,10 @@ def _failure_parts(context: Context, result: DailyResult) -> TextParts:
     from clwl_spark.lakehouse.counts.dispositions import format_amount
     from clwl_spark.lakehouse.job.failures import FailureStatus
     from clwl_spark.mq.text.lists import join_names
+    from clwl_spark.mq.text.plurals import plural
 
     def subject(failure: Failure) -> str:
-        noun = "message" if failure.messages == 1 else "messages"
+        noun = plural(failure.messages, "message")
         return f"{format_amount(failure.messages)} {noun} to {join_names(failure.names)}"
 
     accepted = [found for found in result.failures if found.status == FailureStatus.ACCEPTED]
@@ -442,11 +434,6 @@ def _failure_parts(context: Context, result: DailyResult) -> TextParts:
         since = result.puts.period.to_json()["first_put"]
         command = context.command_line("ask", "causes", f"--since={since}")
         yield f"--json has the keys of all {len(result.failures):,} failures. All causes: {command}"
-
-
-def _empty_folder_lines(loaded: LoadResult | None) -> Iterator[str]:
-    for folder in loaded.summary.empty_folders if loaded else ():
-        yield f"No records in {folder}: it is empty or misspelled, so the verdict is without them."
 
 
 def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
@@ -476,7 +463,6 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
 
 
 def notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
-    """Yield the rejected records and the assumptions of the steps, for standard error."""
     from clwl_spark.cli.screen.daily import SHOWN_CAUSES
     from clwl_spark.cli.screen.load_notes import load_notes
     from clwl_spark.lakehouse.runs.run_record import own_opens_notes
@@ -546,7 +532,7 @@ def main(common: Common, options: DailyOptions) -> int:
         with showing_progress(context, screen, "daily") as reporting:
             result = run_daily_job(reporting, settings)
         screen.note(*notes(options, result))
-        print_result(screen, result, show(context, options, result), None)
+        print_result(screen, result, show(context, options, result))
         if screen.as_json or common.quiet:
             for validation in result.validations:
                 for why in validation.notes:

@@ -60,7 +60,6 @@ class DdlScript:
         return "".join(f"{x};\n\n" for x in statements)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the lake's CREATE and ALTER statements, for `clwl ddl --json`."""
         of_catalog = {"schema": self.schema, "views": self.views} if self.schema else {}
         return {"lake": self.lake, "ddl": self.ddl, "alter": self.alter, **of_catalog}
 
@@ -83,7 +82,6 @@ def run(settings: Settings, options: DdlOptions) -> DdlScript:
 
 
 def _alter_statements(location: str, options: DdlOptions, *, in_catalog: bool) -> list[str]:
-    """Return the ALTER statements for --clustered and --tag."""
     from clwl_spark.lakehouse.maintenance.creation import sql_names
     from clwl_spark.lakehouse.store.creation import cluster_statement, tag_statement
     from clwl_spark.tables import MESSAGES, OUTCOMES

@@ -27,7 +27,6 @@ class DiffOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl diff` reads: those that hold snapshots' MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)
@@ -41,7 +40,6 @@ def run(context: Context, options: DiffOptions) -> SnapshotDiff:
 
 
 def show(_context: Context, _options: DiffOptions, result: SnapshotDiff) -> TextParts:
-    """Yield terminal text with two snapshots' differences as MQSC, grouped by queue manager."""
     from clwl_spark.cli.screen.snapshots import render_diff
 
     yield from render_diff(result)

@@ -35,7 +35,6 @@ class DoctorResult:
         return not healthy(self.checks)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the result of each installation check, for `clwl doctor --json`."""
         from clwl_spark.spark.doctor import doctor_report
 
         document: dict[str, Any] = json.loads(doctor_report(self.checks, as_json=True))

@@ -38,7 +38,6 @@ class ExportOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl export` reads: those that hold snapshots' MQ objects."""
         from clwl_spark.snapshots.comparison import WRITABLE
 
         return replace(super().table_access(), reads=WRITABLE)
@@ -52,7 +51,6 @@ class ExportResult:
     summary: ExportSummary
 
     def to_json(self) -> dict[str, Any]:
-        """Return the MQSC files written and the rows left out, for `clwl export --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "files": [str(path) for path in self.summary.files],

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.errors import LakeStateError, UsageError
+from clwl_spark.rows import without_keys
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -189,7 +190,6 @@ class GenerateOptions(Options):
         self.spec()
 
     def spec(self) -> GenerateSpec:
-        """Return the validated specification of the synthetic cluster and its messages."""
         from clwl_spark.lakehouse.load.synthetic.spec import GenerateSpec
         from clwl_spark.settings import parse_duration, parse_timestamp
 
@@ -223,7 +223,6 @@ class GenerateResult:
     seconds: float
 
     def to_json(self) -> dict[str, Any]:
-        """Return the numbers of synthetic snapshots and messages, for `clwl generate --json`."""
         return asdict(self)
 
 
@@ -277,10 +276,9 @@ def _check_lake_is_unused(lake: TableSource) -> None:
 
 
 def show(_context: Context, _options: GenerateOptions, result: GenerateResult) -> TextParts:
-    """Yield a table with the numbers of snapshots, queue managers and messages generated."""
-    from clwl_spark.cli.screen.snapshots import generated_table
+    from clwl_spark.cli.screen.terminal import count_table
 
-    yield generated_table(result.to_json())
+    yield count_table(f"Generated into {result.lake}", without_keys(result.to_json(), ["lake"]))
 
 
 def main(common: Common, options: GenerateOptions) -> int:

@@ -27,7 +27,6 @@ _AFTER_REJECTS: Final = (
 
 
 def _parse_topology_tables(names: Sequence[str]) -> Mapping[str, Frame | str]:
-    """Parse the `[TABLE=]NAME` values of --topology-table."""
     tables = {}
     for text in names:
         table, _, name = text.rpartition("=")
@@ -136,7 +135,6 @@ class IngestOptions(Options):
         self.reading()
 
     def reading(self) -> snapshots.IngestSettings:
-        """Return the parsed options for reading MQ configuration files into a snapshot."""
         from clwl_spark.lakehouse.ingest import ingest as snapshots
         from clwl_spark.lakehouse.stored_snapshots.capture_time import CAPTURED
         from clwl_spark.settings import parse_time_zone
@@ -157,7 +155,6 @@ class IngestOptions(Options):
         )
 
     def table_options(self) -> TableOptions:
-        """Return the options for a configuration that comes as tables."""
         from clwl_spark.lakehouse.job.topology_tables import TableOptions
         from clwl_spark.snapshots.table_columns import AS_OF
 
@@ -169,7 +166,6 @@ class IngestOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl ingest` writes, and whether its files may be large."""
         from clwl_spark.snapshots.comparison import SNAPSHOT_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import ARCHIVE_FILES
@@ -200,7 +196,6 @@ def run(context: Context, options: IngestOptions, *, is_collected: bool = False)
 
 
 def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> TextParts:
-    """Yield a terminal table of the rows stored or changed by reading MQ configuration files."""
     from clwl_spark.cli.screen.snapshots import ingest_table
 
     yield ingest_table(summary.to_json())
@@ -239,7 +234,6 @@ def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """Yield each rejected input record's file, line, reason and text, then how to retry."""
     for reject in rejects:
         text = " ".join(str(reject["text"]).split())
         yield (f"{reject['file']}:{reject['line']}: {reject['reason']}: {text}")
@@ -248,7 +242,6 @@ def _reject_notes(rejects: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def notes(_options: IngestOptions, summary: IngestSummary) -> list[str]:
-    """Return an ingest's rejected records, warnings and notes, as lines for standard error."""
     document = summary.to_json()
     return [*problem_notes(document), *document["notes"]]
 

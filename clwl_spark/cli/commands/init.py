@@ -29,7 +29,6 @@ class InitOptions(Options):
         parse_time_zone(self.time_zone)
 
     def table_access(self) -> TableAccess:
-        """Return the table needs of `clwl init`: it reads no rows, and no table must exist."""
         from clwl_spark.tables import LAKE_PROPERTIES
 
         return TableAccess(reads=(), writes=(LAKE_PROPERTIES.name,))
@@ -44,7 +43,6 @@ class InitResult:
     time_zone: str
 
     def to_json(self) -> dict[str, Any]:
-        """Return which tables were created or gained columns, for `clwl init --json`."""
         from clwl_spark.lakehouse.maintenance import creation
 
         return {"lake": self.lake, "time_zone": self.time_zone, **creation.to_json(self.tables)}
@@ -64,7 +62,6 @@ def run(context: Context, options: InitOptions) -> InitResult:
 
 
 def show(_context: Context, _options: InitOptions, result: InitResult) -> TextParts:
-    """Yield a list of the lake's tables, each marked as created or already existing."""
     from clwl_spark.cli.screen.lake import creation_table
 
     yield creation_table(result.lake, result.tables)

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 
 
 def _parse_map(pairs: Sequence[str]) -> Mapping[str, str]:
-    """Parse the `COLUMN=FIELD` and `@FILE` values of --map into an input field for each column."""
     from clwl_spark.tables.puts.mapping import parse_map_options
 
     return parse_map_options(pairs)
@@ -147,7 +146,8 @@ class LoadOptions(Options):
 
     def __post_init__(self) -> None:
         self.reading()
-        self._check_feed()
+        if self.feed_period() and self.synthesize:
+            raise UsageError("--feed cannot be used with --synthesize")
         if self.replace and self.feed is None:
             raise UsageError("--replace needs --feed and --period, which state what is replaced")
         if not (self.paths or self.table or self.has_frame) and not self.synthesize:
@@ -155,12 +155,6 @@ class LoadOptions(Options):
                 "nothing to load; specify a PATH to files or folders of puts, traces, events or "
                 "statistics"
             )
-
-    def _check_feed(self) -> None:
-        if not self.feed_period():
-            return
-        if self.synthesize:
-            raise UsageError("--feed cannot be used with --synthesize")
 
     def feed_period(self) -> FeedPeriod | None:
         """Parse --feed and --period; None if the input is not a feed's."""
@@ -170,7 +164,6 @@ class LoadOptions(Options):
         return parse_feed_period(self.feed, self.period, self.lake_zone or stated, stated)
 
     def reading(self) -> FileOptions:
-        """Return the parsed options for reading files of puts and MQ's traffic records."""
         from clwl_spark.lakehouse.load.model import FileOptions
         from clwl_spark.lakehouse.load.options import parse_read_options, parse_time_bounds
 
@@ -188,7 +181,6 @@ class LoadOptions(Options):
         )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl load` writes, and whether its input may be large."""
         from clwl_spark.lakehouse.load.write.writing import LOADED_TABLES
         from clwl_spark.snapshots.input_files import may_be_large
         from clwl_spark.tables import (
@@ -241,7 +233,6 @@ def run(context: Context, options: LoadOptions) -> LoadResult:
 
 
 def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextParts:
-    """Yield terminal text on the files and rows loaded, and the field that filled each column."""
     from clwl_spark.cli.screen.load import feed_text, load_summary_table, mapping_lines
 
     yield load_summary_table(result.summary)
@@ -251,7 +242,6 @@ def show(_context: Context, _options: LoadOptions, result: LoadResult) -> TextPa
 
 
 def notes(options: LoadOptions, result: LoadResult) -> Iterator[str]:
-    """Yield a load's rejected records and warnings, and whether --save-map was written."""
     from clwl_spark.cli.screen.load_notes import load_notes
 
     if options.save_map is not None:

@@ -39,7 +39,6 @@ class MaintainOptions(Options):
             parse_expiry(self.expire_before)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl maintain` scans: only `messages`, with --expire-before."""
         from clwl_spark.tables import LAKE_PROPERTIES
 
         expires = self.expire_before is not None
@@ -60,7 +59,6 @@ class MaintainResult:
     removed_tables: Sequence[str] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Return the files and rows compacted or deleted, for `clwl maintain --json`."""
         from clwl_spark.tables.timestamps import format_timestamp
 
         head = {"lake": self.lake, "keep": self.keep, "dry_run": self.dry_run}
@@ -106,7 +104,6 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 
 
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
-    """Yield terminal text on the old rows deleted, and the Delta files compacted or vacuumed."""
     from clwl_spark.cli.screen.lake import maintenance_notes, maintenance_table
 
     if result.expired_before is not None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from clwl_spark.cli.base.options import Options, TableAccess, flag, switch
 from clwl_spark.cli.base.runner import Common, execute
+from clwl_spark.mq.text.plurals import counted
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -36,7 +37,6 @@ class RestateOptions(Options):
         return None if self.since is None else parse_time_or_date("--from", self.since, zone)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl restate` rewrites when it routes messages again."""
         from clwl_spark.lakehouse.route.hops.coverage import HOP_TABLES
         from clwl_spark.lakehouse.route.run import WRITTEN_BY_ROW
         from clwl_spark.tables import DATA_CHANGES, MESSAGES
@@ -62,7 +62,6 @@ def run(context: Context, options: RestateOptions) -> RestateResult:
 
 
 def show(_context: Context, _options: RestateOptions, result: RestateResult) -> Iterator[str]:
-    """Yield terminal text on why stored routes were outdated, and how many are routed again."""
     from clwl_spark.tables.timestamps import format_timestamp
 
     done = result.restatement
@@ -73,7 +72,7 @@ def show(_context: Context, _options: RestateOptions, result: RestateResult) -> 
     for cause in done.causes[:_SHOWN_CAUSES]:
         yield f"Stale from {format_timestamp(cause.since, 'seconds')}: {cause.reason}."
     if more := done.causes[_SHOWN_CAUSES:]:
-        yield f"... and {len(more):,} more causes."
+        yield f"... and {counted(len(more), 'more cause')}."
     start = f"from {result.since}" if result.since else "from the beginning"
     if done.period is None:
         yield "No outcomes are stale."

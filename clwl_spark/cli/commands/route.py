@@ -108,7 +108,6 @@ def _run_for_json(context: Context, options: RouteRunOptions) -> RouteResult:
 
 
 def show(_context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
-    """Yield terminal text on a routing run: whether messages arrive, its counts and its speed."""
     from clwl_spark.cli.screen.route import hops_table, run_summary_table
     from clwl_spark.lakehouse.job.route import stale_note
     from clwl_spark.lakehouse.route.hops.coverage import hop_figures
@@ -125,7 +124,6 @@ def show(_context: Context, _options: RouteRunOptions, result: RouteResult) -> T
 
 
 def _verdict_parts(verdict: Account) -> TextParts:
-    """Yield terminal text on whether a run's messages arrive, with their period."""
     from rich.text import Text
 
     from clwl_spark.cli.screen.dispositions import disposition_lines
@@ -207,7 +205,6 @@ def _follow(context: Context, screen: Screen, hops: int | None) -> None:
 
 
 def _quarantine_note(snapshot: QuarantinedSnapshot) -> str:
-    """Return a sentence that names a quarantined snapshot, and the one routing uses instead."""
     name, used = snapshot
     instead = f"so routing uses {used}" if used else "and there is no earlier valid snapshot"
     return f"Snapshot {name} is QUARANTINED, {instead} (see clwl validate --explain)"

@@ -24,7 +24,6 @@ class SnapshotsOptions(Options):
     )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl snapshots` reads and, with --drop, deletes rows from."""
         from clwl_spark.lakehouse.ingest.drop import DROPPED_FROM
         from clwl_spark.snapshots.comparison import WRITABLE
         from clwl_spark.tables import DATA_CHANGES, SNAPSHOTS
@@ -48,7 +47,6 @@ class SnapshotList:
     stale: Sequence[StaleCause] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """Return each snapshot's start, status and row counts, for `clwl snapshots --json`."""
         return {"snapshots": [entry.to_json() for entry in self.snapshots]}
 
 
@@ -72,7 +70,6 @@ def run(context: Context, options: SnapshotsOptions) -> SnapshotList:
 
 
 def show(_context: Context, _options: SnapshotsOptions, result: SnapshotList) -> TextParts:
-    """Yield a table with each snapshot's start time, status and row counts."""
     from clwl_spark.cli.screen.snapshots import snapshots_table
 
     yield snapshots_table(result.snapshots)

@@ -12,6 +12,7 @@ from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.text.plurals import counted
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -69,7 +70,6 @@ class StateOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl state` writes; none unless it repairs or imports."""
         from clwl_spark.lakehouse.route.run import WRITTEN_BY_ROW
         from clwl_spark.tables import MESSAGES
 
@@ -85,7 +85,6 @@ class StateList:
     queue_managers: Sequence[QmgrStateSummary]
 
     def to_json(self) -> dict[str, Any]:
-        """Return a summary of each queue manager's routing state, for `clwl state --json`."""
         return {"lake": self.lake, "queue_managers": [x.to_json() for x in self.queue_managers]}
 
 
@@ -102,7 +101,6 @@ class StateVerification:
         return bool(self.verdict.differences)
 
     def to_json(self) -> dict[str, Any]:
-        """Return, for `--json`, how stored round-robin counters differ from recomputed ones."""
         return {"lake": self.lake, **self.verdict.to_json()}
 
 
@@ -114,7 +112,6 @@ class StateRepair:
     batches: Sequence[RepairedBatch]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the message batches that were routed again, for `clwl state repair --json`."""
         return {"lake": self.lake, "repaired": [x.to_json() for x in self.batches]}
 
 
@@ -126,7 +123,6 @@ class StateTransfer:
     transfer: TransferredState
 
     def to_json(self) -> dict[str, Any]:
-        """Return a summary of the exported or imported routing state, for `--json`."""
         return {"lake": self.lake, **self.transfer.to_json()}
 
 
@@ -142,7 +138,6 @@ def run(context: Context, options: StateOptions) -> StateList:
 
 
 def show(_context: Context, _options: StateOptions, result: StateList) -> TextParts:
-    """Yield a table of each queue manager's stored round-robin counters and bindings."""
     from clwl_spark.cli.screen.lake import state_table
 
     yield state_table(result.queue_managers)
@@ -168,14 +163,15 @@ def verify_state(context: Context, _options: StateOptions) -> StateVerification:
 def _show_verification(
     _context: Context, _options: StateOptions, result: StateVerification
 ) -> TextParts:
-    """Yield terminal text on how stored round-robin counters differ from recomputed ones."""
     from clwl_spark.cli.screen.terminal import Listing
 
     verdict = result.verdict
     rows = [[x.qmgr, x.what, x.remembered, x.replayed] for x in verdict.differences]
     headings = ("Queue manager", "Item", "Stored state", "Replayed from outcomes")
-    compared = f"{verdict.queue_managers} queue manager(s), {verdict.outcomes:,} outcomes"
-    title = f"{len(rows)} difference(s); compared: {compared}, {verdict.bindings:,} bindings"
+    compared = f"{verdict.queue_managers} queue manager(s), {counted(verdict.outcomes, 'outcome')}"
+    title = (
+        f"{len(rows)} difference(s); compared: {compared}, {counted(verdict.bindings, 'binding')}"
+    )
     yield Listing(headings, rows, title=title) if rows else title
     yield from (f"{qmgr}: cannot be verified: {why}" for qmgr, why in verdict.untold.items())
 
@@ -190,7 +186,6 @@ def repair_state(context: Context, _options: StateOptions) -> StateRepair:
 
 
 def _show_repair(_context: Context, _options: StateOptions, result: StateRepair) -> TextParts:
-    """Yield a table of the message batches that were routed again to restore lost rows."""
     from clwl_spark.cli.screen.terminal import Listing
 
     rows = [[f"{x.batch_id}", f"{x.messages:,}", ", ".join(x.tables)] for x in result.batches]
@@ -215,7 +210,6 @@ def transfer_state(context: Context, options: StateOptions) -> StateTransfer:
 def _show_transfer(
     _context: Context, options: StateOptions, result: StateTransfer
 ) -> Iterator[str]:
-    """Yield a line on how many queue managers' routing state was exported or imported."""
     moved = result.transfer
     state = f"the routing state of {moved.queue_managers} queue manager(s)"
     if options.action == StateAction.EXPORT:

@@ -33,7 +33,6 @@ class UnloadOptions(Options):
             raise UsageError("nothing to unload; specify a file or a load's ID")
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl unload` scans and, unless a dry run, deletes from."""
         from clwl_spark.lakehouse.load.write.writing import WITH_LOAD_ID
         from clwl_spark.tables import DATA_CHANGES, LOAD_PROBLEMS, LOAD_REJECTS, LOADS
 
@@ -59,7 +58,6 @@ def run(context: Context, options: UnloadOptions) -> UnloadSummary:
 
 
 def show(_context: Context, _options: UnloadOptions, summary: UnloadSummary) -> Iterator[str]:
-    """Yield terminal text on the loaded messages deleted or kept, and any need to route again."""
     yield f"{'Removed' if summary.written else 'Would remove'} {summary.removed:,} message(s) of:"
     yield from (f"  {file or 'synthetic puts'} (load {x})" for x, file in summary.loads.items())
     if summary.kept:

@@ -50,7 +50,6 @@ class UpgradeResult:
     notes: Sequence[str]
 
     def to_json(self) -> dict[str, Any]:
-        """Return what was changed, for `clwl upgrade --json`."""
         return asdict(self)
 
 
@@ -85,7 +84,6 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
 
 
 def show(_context: Context, _options: UpgradeOptions, result: UpgradeResult) -> TextParts:
-    """Yield terminal text on the lake's format, and on what was changed or would be."""
     from clwl_spark.cli.screen.terminal import Listing
 
     if result.was_current:

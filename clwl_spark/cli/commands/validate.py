@@ -192,7 +192,6 @@ class ValidateOptions(flags.PeriodOptions):
         )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl validate` checks, and those it writes its results to."""
         from clwl_spark.tables import (
             COUNT_MARKS,
             GATE_FAILURES,
@@ -235,7 +234,6 @@ def run(context: Context, options: ValidateOptions) -> ValidationReport:
 
 
 def show(_context: Context, options: ValidateOptions, report: ValidationReport) -> TextParts:
-    """Yield terminal text on the failed quality gates; with --explain, their rows and fixes."""
     from clwl_spark.cli.screen.gates import explain_failed_gates, gates_table
 
     yield from explain_failed_gates(report) if options.explain else [gates_table(report)]

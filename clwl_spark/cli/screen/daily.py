@@ -37,17 +37,16 @@ def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
 
     `causes` is the result of the built-in query of that name.
     """
-    by_cause = {_stored_cause(row): row for row in _rows_by_column(causes)}
+    by_cause = {
+        StoredCause(*(row[name] or "" for name in StoredCause._fields)): row
+        for row in _rows_by_column(causes)
+    }
     cells = [_cause_cells(by_cause[cause]) for cause in order if cause in by_cause]
     return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
 
 
 def _rows_by_column(result: QueryResult) -> list[Row]:
     return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
-
-
-def _stored_cause(row: Row) -> StoredCause:
-    return StoredCause(*(row[name] or "" for name in StoredCause._fields))
 
 
 def _cause_cells(row: Row) -> tuple[str, ...]:
@@ -91,19 +90,17 @@ def gates_text(report: ValidationReport) -> str:
 
 
 def new_warning_lines(warnings: Sequence[NewWarning]) -> Iterator[Text]:
-    """Yield a line for each gate that warns of something new, with its first such row."""
     for warning in warnings:
         first, *others = warning.rows
         more = f" (and {len(others):,} more)" if others else ""
         yield Text(f"New warning ({warning.gate}): {row_text(first)}{more}", "yellow")
 
 
-def choice_change_lines(changes: Sequence[ChoiceChange], limit: int = 5) -> Iterator[Text]:
-    """Yield a line for each of the first changes that altered the choice of hosts."""
-    for change in changes[:limit]:
+def choice_change_lines(changes: Sequence[ChoiceChange]) -> Iterator[Text]:
+    for change in changes[:SHOWN_CAUSES]:
         yield Text(f"Change of choice: {change.sentence}", "yellow")
-    if changes[limit:]:
-        yield Text(f"Use --json to see {counted(len(changes) - limit, 'more change')}", "dim")
+    if more := changes[SHOWN_CAUSES:]:
+        yield Text(f"Use --json to see {counted(len(more), 'more change')}", "dim")
 
 
 def capture_lines(captures: Sequence[QmgrCapture]) -> Iterator[str]:

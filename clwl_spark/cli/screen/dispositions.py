@@ -28,7 +28,6 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
 
 
 def _totals_table(counts: DispositionCounts) -> Listing:
-    """Return a table of the messages by final result, and how many of them arrived late."""
     heading = "expected messages" if counts.is_expected else "messages"
     rows = [
         (disposition.value.replace("_", " "), format_amount(messages))

@@ -5,9 +5,9 @@ an input. Its `status` is the snapshot's, and is None if something else was vali
 `found` has the number of `failing` rows, the first of these `rows`, and any `error`.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from html import escape
+from itertools import chain
 from typing import Final
 
 from rich.console import Group, RenderableType
@@ -28,7 +28,7 @@ from clwl_spark.lakehouse.validate.results import (
 from clwl_spark.lakehouse.validate.suites import Gate
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, without_nulls
 
 _PAGE_ROWS: Final = 100
 _STYLE: Final = """
@@ -83,14 +83,16 @@ th { font-size: .85rem; font-weight: 600; color: var(--dim); }
 
 
 def gates_page(report: ValidationReport) -> str:
-    """Return a validation report as an HTML page: failed gates with their rows, then the rest."""
     not_passed = _not_passed(report)
     passed = report.having(GateVerdict.PASSED)
     body = [
         f"<h1>{escape(_subject(report))}</h1>",
         f'<p class="verdict {_report_css_class(report)}">{escape(gates_summary(report))}</p>',
         *(f"<p>{escape(line)}</p>" for line in (*_traffic_lines(report), *report.notes)),
-        _checked_at_html(report),
+        (
+            f'<p class="dim">Checked {report.judged_at:%Y-%m-%d %H:%M:%S} UTC in '
+            f"{report.seconds:.1f} s; validation <code>{report.validation_id}</code></p>"
+        ),
         _counts_html(report),
     ]
     if not_passed:
@@ -101,14 +103,11 @@ def gates_page(report: ValidationReport) -> str:
 
 def gates_summary(report: ValidationReport) -> str:
     """Return one line with the snapshot's status and the numbers of gates that did not pass."""
-    errors = len(report.having(GateVerdict.FAILED, Severity.ERROR))
-    warnings = len(report.having(GateVerdict.FAILED, Severity.WARN))
+    errors, warnings, unevaluated = _count_not_passed(report)
     total = len(report.results) + len(report.skipped)
-    parts = [f"{total} gates", f"{errors} failed", f"{warnings} with warnings"]
-    unevaluated = len(report.broken) + len(report.skipped)
+    counts = f"{counted(total, 'gate')}, {errors} failed, {warnings} with warnings"
     if unevaluated:
-        parts.append(f"{unevaluated} not evaluated")
-    counts = ", ".join(parts)
+        counts += f", {unevaluated} not evaluated"
     if report.status is None:
         return counts
     # Say which snapshot routing uses after a failure. `report.used` is the one that replaces a
@@ -125,32 +124,31 @@ def gates_summary(report: ValidationReport) -> str:
     return f"{report.status}: {counts}{consequence}"
 
 
+def _count_not_passed(report: ValidationReport) -> tuple[int, int, int]:
+    """Return how many gates failed, warn, and were not evaluated."""
+    return (
+        len(report.having(GateVerdict.FAILED, Severity.ERROR)),
+        len(report.having(GateVerdict.FAILED, Severity.WARN)),
+        len(report.broken) + len(report.skipped),
+    )
+
+
 def _subject(report: ValidationReport) -> str:
-    """Return the name of what the quality gates checked, after "Snapshot" if it is one."""
     return f"Snapshot {report.subject}" if report.status else report.subject
 
 
 def _report_css_class(report: ValidationReport) -> str:
-    """Return the CSS class for the overall verdict of the quality gates."""
     if report.failed:
         return "no"
     return "odd" if report.broken else "yes"
 
 
-def _checked_at_html(report: ValidationReport) -> str:
-    """Return a paragraph with the time, duration and ID of the validation."""
-    return (
-        f'<p class="dim">Checked {report.judged_at:%Y-%m-%d %H:%M:%S} UTC in '
-        f"{report.seconds:.1f} s; validation <code>{report.validation_id}</code></p>"
-    )
-
-
 def _counts_html(report: ValidationReport) -> str:
-    """Return tiles with the numbers of failed, warning, unevaluated and passed gates."""
+    errors, warnings, unevaluated = _count_not_passed(report)
     counts = (
-        ("failed", len(report.having(GateVerdict.FAILED, Severity.ERROR)), "no"),
-        ("warnings", len(report.having(GateVerdict.FAILED, Severity.WARN)), "warn"),
-        ("not evaluated", len(report.broken) + len(report.skipped), "odd"),
+        ("failed", errors, "no"),
+        ("warnings", warnings, "warn"),
+        ("not evaluated", unevaluated, "odd"),
         ("passed", len(report.having(GateVerdict.PASSED)), "yes"),
     )
     cells = (
@@ -161,7 +159,6 @@ def _counts_html(report: ValidationReport) -> str:
 
 
 def _gate_article(result: GateResult) -> str:
-    """Return HTML for a quality gate that did not pass, with its reason, fix and failing rows."""
     details = {
         "Gate": f"<code>{escape(result.gate)}</code> in suite {escape(result.suite)}",
         "Why": escape(result.why),
@@ -186,44 +183,36 @@ def gate_style(result: GateResult) -> tuple[str, str]:
 
 
 def _failing_rows_html(result: GateResult) -> str:
-    """Return a gate's failing rows as a collapsible table, which is open if they are few."""
     rows = result.found.rows[:_PAGE_ROWS]
     if not rows:
         return ""
     # The column `detail` goes last, because only the last column wraps.
-    names = list(dict.fromkeys(name for row in rows for name in row if name != "detail"))
-    if any("detail" in row for row in rows):
-        names.append("detail")
+    names = sorted(dict.fromkeys(chain(*rows)), key=lambda name: name == "detail")
+    heads = "".join(f"<th>{escape(name)}</th>" for name in names)
     more = result.found.failing - len(rows)
     beyond = f'<p class="dim">and {more:,} more</p>' if more > 0 else ""
     opened = " open" if len(rows) <= 5 else ""  # noqa: PLR2004
     return (
         f"<details{opened}><summary>{result.found.failing:,} failing</summary>"
-        f'<div class="wide"><table><thead><tr>{_header_cells(names)}</tr></thead><tbody>'
+        f'<div class="wide"><table><thead><tr>{heads}</tr></thead><tbody>'
         f"{''.join(_row_html(names, row) for row in rows)}</tbody></table></div>{beyond}</details>"
     )
 
 
 def _row_html(names: Sequence[str], row: Row) -> str:
     """Return an HTML table row whose cells carry their column names, for narrow screens."""
-    values = ((name, "" if row.get(name) is None else str(row[name])) for name in names)
-    cells = (f'<td data-name="{escape(name)}">{escape(value)}</td>' for name, value in values)
+    values = without_nulls(row)
+    cells = (f'<td data-name="{escape(x)}">{escape(str(values.get(x, "")))}</td>' for x in names)
     return f"<tr>{''.join(cells)}</tr>"
 
 
-def _header_cells(names: Iterable[str]) -> str:
-    """Return an escaped `th` element for each name."""
-    return "".join(f"<th>{escape(name)}</th>" for name in names)
-
-
 def _passed_gates_html(results: Sequence[GateResult]) -> str:
-    """Return the gates that passed as a collapsed table."""
     lines = "".join(
         f"<tr><td>{escape(result.gate)}</td><td>{escape(result.title)}</td></tr>"
         for result in results
     )
     return (
-        f"<details><summary>{len(results):,} gates</summary>"
+        f"<details><summary>{counted(len(results), 'gate')}</summary>"
         f'<div class="wide"><table><tbody>{lines}</tbody></table></div></details>'
     )
 
@@ -235,7 +224,6 @@ _STYLES: Final = {"no": "bold red", "warn": "yellow", "odd": "magenta", "yes": "
 
 
 def gates_table(report: ValidationReport) -> RenderableType:
-    """Render a table of the quality gates that did not pass, and the first diagnosed causes."""
     rows = [
         (_verdict_label(result), result.gate, f"{result.found.failing:,}", result.title)
         for result in _not_passed(report)
@@ -258,7 +246,11 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
     """
     parts: list[RenderableType] = [_headline(report)]
     if report.causes:
-        parts.append(_diagnose_hint(report))
+        names = ", ".join(cause.name for cause in report.causes[:_MAX_CAUSES])
+        parts.append(
+            f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
+            f"divert messages, starting with {names}."
+        )
     gates = [line for result in _not_passed(report) for line in _explain_gate(result, brief=brief)]
     if gates:
         parts += ["", *gates]
@@ -276,16 +268,7 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
     return [*parts, *_notes(report)]
 
 
-def _diagnose_hint(report: ValidationReport) -> str:
-    names = ", ".join(cause.name for cause in report.causes[:_MAX_CAUSES])
-    return (
-        f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
-        f"divert messages, starting with {names}."
-    )
-
-
 def rule_list(rules: Iterable[Gate]) -> RenderableType:
-    """Render the lint rules, each with its reason and its fix."""
     lines: list[RenderableType] = []
     for rule in rules:
         words = rule.words
@@ -297,7 +280,6 @@ def rule_list(rules: Iterable[Gate]) -> RenderableType:
 
 
 def _headline(report: ValidationReport) -> Text:
-    """Return a bold line with what was validated, and how many quality gates failed."""
     summary = Text(f"{report.subject}: {gates_summary(report)}", "bold")
     return Text("\n").join([summary, *map(Text, _traffic_lines(report))])
 
@@ -327,13 +309,9 @@ def _traffic_lines(report: ValidationReport) -> Iterator[str]:
 
 
 def _notes(report: ValidationReport) -> Iterator[Text]:
-    """Yield a validation's notes, and a line for the other snapshots with each kind of result."""
     yield from (Text(note, _STYLES["warn"]) for note in report.notes)
-    subjects_by_summary = defaultdict(list)
-    for other in report.others:
-        subjects_by_summary[gates_summary(other)].append(other.subject)
-    for summary, subjects in subjects_by_summary.items():
-        yield Text(f"Also checked {first_names(subjects)}: {summary}")
+    for summary, others in group_by(report.others, gates_summary).items():
+        yield Text(f"Also checked {first_names([other.subject for other in others])}: {summary}")
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:
@@ -344,18 +322,15 @@ def _not_passed(report: ValidationReport) -> list[GateResult]:
 
 
 def _verdict_label(result: GateResult) -> Text:
-    """Return a gate's verdict as coloured text."""
     tone, label = gate_style(result)
     return Text(label, _STYLES[tone])
 
 
 def _labelled_lines(**facts: str | None) -> Iterator[Text]:
-    """Yield an indented "Label: text" line for each keyword that has a value."""
     return (Text.assemble((f"  {label}: ", "dim"), text) for label, text in facts.items() if text)
 
 
 def _explain_gate(result: GateResult, *, brief: bool) -> Iterator[Text]:
-    """Yield a gate's verdict, requirement, first failing rows, reason and fix."""
     brief = brief and result.severity != Severity.ERROR
     rows = result.found.rows[: _BRIEF_ROWS if brief else _TERMINAL_ROWS]
     yield Text.assemble(_verdict_label(result), (f" {result.gate}", "bold"))

@@ -1,16 +1,17 @@
 """The results of creating and maintaining tables, and the routing state, for a terminal."""
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from rich.text import Text
 
-from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.terminal import Cell, Listing, row_of
 from clwl_spark.lakehouse.maintenance.compaction import Upkeep
 from clwl_spark.lakehouse.route.state_export import QmgrStateSummary
 from clwl_spark.lakehouse.store.delta_tables import Creation
 from clwl_spark.lakehouse.store.maintenance import TableUpkeep
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import group_by
 from clwl_spark.tables import TABLES
 
 _MAINTENANCE_NUMBERS: Final = (
@@ -25,14 +26,13 @@ _UNKNOWN: Final = "?"
 
 
 def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
-    """Return a table of the files compacted or deleted in each Delta table, with totals."""
     rows = [_maintenance_row(table) for table in upkeep.tables if _has_changes(table)]
     if upkeep.checkpoints:
-        size = f"{upkeep.checkpoint_bytes:,}"
-        rows.append([f"{len(upkeep.checkpoints)} old checkpoints", "", "", "", "", "", size, ""])
+        label = counted(len(upkeep.checkpoints), "old checkpoint")
+        rows.append(row_of(label, "", "", "", "", "", upkeep.checkpoint_bytes, ""))
     summed = ("files_before", "files_after", "files_deleted", "orphans", "log_files_deleted")
-    totals = [f"{upkeep.total(field):,}" for field in summed]
-    rows.append([f"all {len(upkeep.tables)} tables", *totals, f"{upkeep.bytes_freed:,}", ""])
+    totals = map(upkeep.total, summed)
+    rows.append(row_of(f"all {len(upkeep.tables)} tables", *totals, upkeep.bytes_freed, ""))
     title = "Planned changes (dry run)" if dry_run else "Done"
     return Listing(
         ("Table", *_MAINTENANCE_NUMBERS, "Log checkpoint"), rows, _MAINTENANCE_NUMBERS, title
@@ -40,13 +40,11 @@ def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
 
 
 def _has_changes(table: TableUpkeep) -> bool:
-    """Return whether maintenance compacts, checkpoints or deletes anything in a table."""
     changed = table.files_after != table.files_before or table.log_checkpoint is not None
     return changed or bool(table.files_deleted or table.log_files_deleted)
 
 
-def _maintenance_row(table: TableUpkeep) -> list[str]:
-    """Return one Delta table's file counts and bytes freed as cells, with "?" if unknown."""
+def _maintenance_row(table: TableUpkeep) -> list[Cell]:
     counts = (
         table.files_before,
         table.files_after,
@@ -61,28 +59,22 @@ def _maintenance_row(table: TableUpkeep) -> list[str]:
 
 
 def maintenance_notes(upkeep: Upkeep) -> Iterator[Text]:
-    """Yield a line for each reason why maintenance was skipped, with the tables it applies to."""
-    tables = defaultdict(list)
-    for table in upkeep.tables:
-        if table.note:
-            tables[table.note].append(table.table)
-    for note, names in tables.items():
-        yield Text(f"{', '.join(names)}: {note}")
+    for note, tables in group_by(upkeep.tables, lambda table: table.note).items():
+        if note:
+            yield Text(f"{', '.join(table.table for table in tables)}: {note}")
 
 
 def creation_table(root: str, creations: Sequence[Creation]) -> Listing:
-    """Return a table that shows which of the lake's tables were created, and what each holds."""
     rows = [
         (creation.table, _status_text(creation), TABLES[creation.table].comment)
         for creation in creations
     ]
     new = sum(creation.is_new for creation in creations)
-    title = f"Created {new} tables in {root}; {len(creations) - new} already existed"
+    title = f"Created {counted(new, 'table')} in {root}; {len(creations) - new} already existed"
     return Listing(("Table", "", "Contents"), rows, title=title)
 
 
 def _status_text(creation: Creation) -> str:
-    """Return "created" for a new lake table, or "exists" with any columns that were added."""
     if creation.is_new:
         return "created"
     return f"exists, added {', '.join(creation.added)}" if creation.added else "exists"
@@ -100,7 +92,6 @@ _STATE_NUMBERS: Final = (
 
 
 def state_table(states: Sequence[QmgrStateSummary]) -> Listing:
-    """Return a table of each queue manager's stored round-robin choices, channels and bindings."""
     rows = []
     for state in states:
         document = state.to_json()

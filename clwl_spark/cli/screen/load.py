@@ -7,12 +7,12 @@ from clwl_spark.cli.screen.terminal import Listing, count_table
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
 from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import pick, without_empty
 
 MAX_LISTED_FILES: Final = 20
 
 
 def load_summary_table(summary: LoadSummary) -> Listing:
-    """Return a table with the numbers of files, rows and rejects of a load, and its period."""
     rows = {"files": summary.files, "files already loaded": summary.known, **summary.rows}
     # Synthetic messages were generated from MQ's counters, instead of being read from records.
     if summary.synthetic:
@@ -21,7 +21,7 @@ def load_summary_table(summary: LoadSummary) -> Listing:
     if summary.event_snapshots:
         rows["snapshots from events"] = summary.event_snapshots
     document = summary.to_json()
-    rows |= {key: document[key] for key in ("from", "to") if document[key]}
+    rows |= without_empty(pick(document, ("from", "to")))
     return count_table("Loaded" if summary.written else "Nothing written", rows)
 
 

@@ -9,6 +9,9 @@ from clwl_spark.lakehouse.load.linking.link import LinkCounts
 from clwl_spark.lakehouse.load.model import WHEN_WHOLE
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.summary import LoadSummary
+from clwl_spark.mq.text.lists import and_more
+from clwl_spark.mq.text.plurals import counted, plural
+from clwl_spark.rows import group_by
 
 _AFTER_REJECTS: Final = (
     "The records above were skipped; valid ones are not affected. Where no other fix is given, "
@@ -17,7 +20,6 @@ _AFTER_REJECTS: Final = (
 
 
 def load_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield a line for each rejected record, skipped file and assumption of a load."""
     yield from _reject_notes(summary)
     for skipped in summary.passed:
         yield f"{skipped.file} was skipped: {skipped.why}"
@@ -36,7 +38,7 @@ def _reject_notes(summary: LoadSummary) -> Iterator[str]:
         yield f"{reject.file}:{reject.line}: {reject.reason}"
     more = len(summary.rejects) - MAX_LISTED_FILES
     if more > 0:
-        yield f"and {more:,} more rejected records; see the load_rejects table"
+        yield f"and {counted(more, 'more rejected record')}; see the load_rejects table"
     # A reason that ends with WHEN_WHOLE is that of an incomplete record. It is loaded once it is
     # complete, and so needs no correction.
     if any(not reject.reason.endswith(WHEN_WHOLE) for reject in summary.rejects):
@@ -44,23 +46,24 @@ def _reject_notes(summary: LoadSummary) -> Iterator[str]:
 
 
 def _put_time_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield notes on the puts that are outside the period, share a timestamp, or come late."""
     if summary.outside:
-        yield f"{summary.outside:,} rows were skipped because they are outside --since and --until"
+        skipped = counted(
+            summary.outside, "row was skipped because it is", "rows were skipped because they are"
+        )
+        yield f"{skipped} outside --since and --until"
     if summary.guessed:
         yield (
-            f"{summary.guessed:,} messages have the same timestamp as the previous one; they "
-            "keep their order in the files"
+            f"{counted(summary.guessed, 'message has', 'messages have')} the same timestamp as "
+            "the previous one; they keep their order in the files"
         )
     if summary.late:
         yield (
-            f"{summary.late:,} messages are older than messages already in the lake; they "
-            "will be routed after them, until `clwl restate` puts them in order"
+            f"{counted(summary.late, 'message is', 'messages are')} older than messages already in "
+            "the lake; they will be routed after them, until `clwl restate` puts them in order"
         )
 
 
 def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield notes on the files and puts that were loaded before."""
     # `known` counts the files that were loaded before, and `files` those with new content.
     if summary.known and not summary.files:
         yield (
@@ -75,20 +78,17 @@ def _repeat_notes(summary: LoadSummary) -> Iterator[str]:
         # The option is suggested only for files whose fields were mapped to columns, such as CSV.
         hint = ". --keep-repeated would have loaded them again" if summary.mappings else ""
         yield (
-            f"{summary.trace.repeated:,} puts are duplicates, in these files or of an earlier "
-            f"load; each is loaded once{hint}"
+            f"{counted(summary.trace.repeated, 'put is a duplicate', 'puts are duplicates')}, in "
+            f"these files or of an earlier load; each is loaded once{hint}"
         )
 
 
 def _table_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield warning lines on loaded CSV-like files: odd rows, unused fields, sequence numbers."""
     for warning in summary.warnings[:MAX_LISTED_FILES]:
         repeats = f" ({warning.rows:,} such rows)" if warning.rows > 1 else ""
         yield f"{warning.file}:{warning.line}: {warning.message}{repeats}"
-    if len(summary.warnings) > MAX_LISTED_FILES:
-        yield (
-            f"and {len(summary.warnings) - MAX_LISTED_FILES:,} more warnings: --json lists them all"
-        )
+    if more := summary.warnings[MAX_LISTED_FILES:]:
+        yield f"and {counted(len(more), 'more warning')}: --json lists them all"
     yield from _unused_field_notes(summary)
     if summary.renumbered:
         yield (
@@ -97,40 +97,36 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
         )
     if summary.reused:
         yield (
-            f"{summary.reused:,} puts have a put_seq that is not above their queue manager's last "
-            "one in the lake, so keys may repeat; --map put_seq= numbers puts by time instead"
+            f"{counted(summary.reused, 'put has', 'puts have')} a put_seq that is not above their "
+            "queue manager's last one in the lake, so keys may repeat; "
+            "--map put_seq= numbers puts by time instead"
         )
 
 
 def _unused_field_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield notes on the input fields that have values, but were not loaded into any column."""
-    # Name only the first of the files with the same unused fields. Reversing makes it win in the
-    # dict, and the next line reverses the result again.
-    files = {tuple(fields): file for file, fields in reversed(list(summary.unused.items()))}
-    listed = list(reversed(files.items()))[:MAX_LISTED_FILES]
-    for fields, file in listed:
-        names = ", ".join(fields[:MAX_LISTED_FILES])
-        if len(fields) > MAX_LISTED_FILES:
-            names += f" and {len(fields) - MAX_LISTED_FILES:,} more"
-        yield f"{file}: unused fields: {names}. --keep-columns stores those that you name"
+    # Name only the first of the files with the same unused fields.
+    alike = group_by(summary.unused, lambda file: tuple(summary.unused[file]))
+    for fields, files in list(alike.items())[:MAX_LISTED_FILES]:
+        names = ", ".join(fields[:MAX_LISTED_FILES]) + and_more(len(fields) - MAX_LISTED_FILES)
+        yield f"{files[0]}: unused fields: {names}. --keep-columns stores those that you name"
 
 
 def _trace_notes(notes: TraceNotes) -> Iterator[str]:
-    """Yield notes on puts in an activity trace that lack their MQOPEN or are out of order."""
     if notes.unopened:
         yield (
-            f"{notes.unopened:,} puts have no MQOPEN options in these files; their bind "
-            "option is unknown, so routing uses the queue's DEFBIND"
+            f"{counted(notes.unopened, 'put has', 'puts have')} no MQOPEN options in these files; "
+            "their bind option is unknown, so routing uses the queue's DEFBIND"
         )
     if notes.failed:
         yield (
-            f"MQ refused {notes.failed:,} puts for reasons that the snapshots do not show. They "
-            "count as failed, and the table observed_routes has their reason codes"
+            f"MQ refused {counted(notes.failed, 'put')} for reasons that the snapshots do not "
+            "show. They count as failed, and the table observed_routes has their reason codes"
         )
     for qmgr, count in notes.set_back.most_common(MAX_LISTED_FILES):
         yield (
-            f"{count:,} puts on {qmgr} are earlier than the previous put on their "
-            "connection, so the clock was set back; put_seq follows the timestamps"
+            f"{counted(count, 'put')} on {qmgr} {plural(count, 'is', 'are')} earlier than the "
+            "previous put on their connection, so the clock was set back; "
+            "put_seq follows the timestamps"
         )
 
 
@@ -141,9 +137,12 @@ def _link_notes(links: LinkCounts) -> Iterator[str]:
     *links* such a put to the application's original one, so that the message counts once.
     """
     if links.unlinked:
-        yield (
-            f"{links.unlinked:,} puts of receiving channels count as messages, because their "
-            "senders' puts are not loaded"
+        yield counted(
+            links.unlinked,
+            "put of a receiving channel counts as a message, because its sender's put is not "
+            "loaded",
+            "puts of receiving channels count as messages, because their senders' puts are not "
+            "loaded",
         )
     if links.without_id:
         yield (
@@ -151,23 +150,28 @@ def _link_notes(links: LinkCounts) -> Iterator[str]:
             "may count twice. Use TraceLevel=MEDIUM, and amqsevt or amqsact -v"
         )
     if links.ambiguous:
-        yield (
-            f"{links.ambiguous:,} puts of receiving channels have an ambiguous link to their "
-            "message, so they were paired in time order; see sightings.ambiguous"
+        yield counted(
+            links.ambiguous,
+            "put of a receiving channel has an ambiguous link to its message, so it was paired in "
+            "time order; see sightings.ambiguous",
+            "puts of receiving channels have an ambiguous link to their message, so they were "
+            "paired in time order; see sightings.ambiguous",
         )
     if links.merged:
-        yield (
-            f"{links.merged:,} stored messages are later hops of these puts, and now count once. "
-            "If they were routed, run `clwl restate`"
+        yield counted(
+            links.merged,
+            "stored message is a later hop of these puts, and now counts once. If it was routed, "
+            "run `clwl restate`",
+            "stored messages are later hops of these puts, and now count once. If they were "
+            "routed, run `clwl restate`",
         )
 
 
 def _counter_notes(summary: LoadSummary) -> Iterator[str]:
-    """Yield notes on loaded MQ message counters that were read only once, or were reset."""
     if summary.read_once:
         yield (
-            f"{summary.read_once:,} counters have only one reading; load a second reading to "
-            "get a count"
+            f"{counted(summary.read_once, 'counter has', 'counters have')} only one reading; load "
+            "a second reading to get a count"
         )
     if summary.restarted:
         yield (

@@ -46,7 +46,6 @@ class HtmlTable:
 
 
 def preformatted(text: str) -> str:
-    """Return text as an escaped HTML `pre` element."""
     return f'<pre style="overflow-x: auto; white-space: pre">{escape(text)}</pre>'
 
 
@@ -69,7 +68,6 @@ def notebook_html(answer: str, notes: Sequence[str], tables: Sequence[HtmlTable]
 
 
 def _table_html(table: HtmlTable) -> str:
-    """Return a table as escaped HTML, with its caption."""
     classes = [' class="number"' if heading in table.numbers else "" for heading in table.headings]
     heads = "".join(
         f"<th{css}>{escape(heading)}</th>"

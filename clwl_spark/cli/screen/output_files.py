@@ -61,7 +61,6 @@ def write_page(file: Location, html: str, option: str) -> None:
 
 
 def _replace_atomically(file: Path, text: str) -> None:
-    """Write text to a temporary file next to `file`, and rename it to `file`."""
     temporary = file.with_name(f".{file.name}.{os.getpid()}")
     try:
         temporary.write_text(text, encoding="utf-8")

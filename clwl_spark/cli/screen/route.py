@@ -13,7 +13,6 @@ from clwl_spark.mq.vocabulary import reason_text
 
 
 def run_summary_table(summary: RunSummary) -> Group:
-    """Render a routing run's message counts, its outcomes by reason code, and its speed."""
     reasons = sorted((int(reason), count) for reason, count in summary.by_reason.items())
     counts = {
         "messages": summary.messages,
@@ -32,7 +31,6 @@ def run_summary_table(summary: RunSummary) -> Group:
 
 
 def hops_table(hops: Sequence[Mapping[str, Any]]) -> Listing:
-    """Return a terminal table of message counts by hop number, and their fates at that hop."""
     rows = []
     for hop in hops:
         ends = ", ".join(f"{end} {count:,}" for end, count in hop["ends"].items())

@@ -12,12 +12,13 @@ from typing import Any, Final
 
 from rich.text import Text
 
-from clwl_spark.cli.screen.terminal import Listing, count_table
+from clwl_spark.cli.screen.terminal import Listing, count_table, row_of
 from clwl_spark.lakehouse.stored_snapshots.listing import SnapshotEntry
 from clwl_spark.mq.attributes import ATTRIBUTES, effective_value
 from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import group_by, pick, without_empty
 from clwl_spark.snapshots import diff
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.definitions import value_text
@@ -41,28 +42,21 @@ def ingest_table(summary: Mapping[str, Any]) -> Listing:
     changes = summary["changes"]
     if changes:
         numbers: Sequence[str] = _CHANGES
-        rows = []
-        for table, counts in changes.items():
-            cells = [f"{counts[kind]:,}" for kind in _CHANGES]
-            rows.append((_table_label(table), *cells))
+        rows = [
+            row_of(_LABELS.get(table, table), *pick(counts, _CHANGES).values())
+            for table, counts in changes.items()
+        ]
     else:
         numbers = ("rows",)
-        rows = [
-            (_table_label(table), f"{count:,}") for table, count in summary["rows"].items() if count
-        ]
+        stored = without_empty(summary["rows"])
+        rows = [row_of(_LABELS.get(table, table), count) for table, count in stored.items()]
     rejects = counted(len(summary["rejects"]), "rejected record")
     return Listing(
         ("table", *numbers), rows, numbers, f"Snapshot {summary['snapshot_id']}: {rejects}"
     )
 
 
-def _table_label(table: str) -> str:
-    """Return a topology table's name, with its MQ term if the name is not obvious."""
-    return _LABELS.get(table, table)
-
-
 def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
-    """Return a table with each snapshot's start, status, base and row counts."""
     rows = []
     for entry in entries:
         valid_from = entry.to_json()["valid_from"] or ""
@@ -80,7 +74,6 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
 
 
 def _status_text(entry: SnapshotEntry) -> str:
-    """Return a snapshot's status, and which snapshot replaced it if any."""
     if entry.being_written:
         return "being written"
     replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
@@ -88,19 +81,12 @@ def _status_text(entry: SnapshotEntry) -> str:
 
 
 def export_table(document: dict[str, Any]) -> Listing:
-    """Return a table with the numbers of files and rows that an export wrote or left out."""
-    counts = {key.replace("_", " "): len(document[key]) for key in ("files", "left_out")}
+    counts = {"files": len(document["files"]), "left out": len(document["left_out"])}
     folders = ", ".join(sorted({str(Path(path).parent) for path in document["files"]}))
     title = f"Snapshot {document['snapshot_id']} as MQSC"
     if folders:
         title += f", in {folders}"
     return count_table(title, {**counts, "rows": document["rows"]})
-
-
-def generated_table(summary: dict[str, Any]) -> Listing:
-    """Return a table with the numbers of snapshots, queue managers and messages generated."""
-    counts = {key: summary[key] for key in ("snapshots", "qmgrs", "messages", "seconds")}
-    return count_table(f"Generated into {summary['lake']}", counts)
 
 
 Change = Mapping[str, Any]
@@ -127,7 +113,6 @@ _STYLES: Final = {diff.ADDED: "green", diff.REMOVED: "red", diff.CHANGED: "yello
 
 
 def render_diff(difference: diff.SnapshotDiff) -> Iterator[Text]:
-    """Render how two snapshots differ: a count, then each queue manager's objects as MQSC."""
     names = f"{difference.before} and {difference.after}"
     objects = group_changes_by_object(difference.changes)
     if not objects:
@@ -135,10 +120,10 @@ def render_diff(difference: diff.SnapshotDiff) -> Iterator[Text]:
         return
     counts = _counts_by_kind(objects)
     yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
-    by_location = _group_by_location(objects[:MAX_DIFF_OBJECTS])
-    for position, (location, located) in enumerate(by_location.items()):
-        gap = "\n" if position == 0 else ""
-        yield Text(gap + location, "bold")
+    yield Text()
+    by_location = group_by(objects[:MAX_DIFF_OBJECTS], lambda changes: change_location(changes[0]))
+    for location, located in sorted(by_location.items()):
+        yield Text(location, "bold")
         yield from (Text("  ") + object_line(changes) for changes in located)
     more = len(objects[MAX_DIFF_OBJECTS:])
     if more:
@@ -194,7 +179,6 @@ def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
 
 
 def _values_with_cluster(changes: Sequence[Change], side: str) -> dict[str, Any]:
-    """Return an object's old or new attributes, and its cluster, which is part of its key."""
     values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
     return {c.CLUSTER: changes[0][diff.KEY][c.CLUSTER]} | values
 
@@ -208,14 +192,6 @@ def change_location(change: Change) -> str:
     if qmgr and observer not in (DEFAULT_OBSERVER, qmgr):
         return f"{qmgr}, as {observer} sees it"
     return str(qmgr or observer)
-
-
-def _group_by_location(objects: Iterable[list[Change]]) -> dict[str, list[list[Change]]]:
-    """Group changed MQ objects under sorted labels such as "QM1" or "QM1, as QM2 sees it"."""
-    groups = defaultdict(list)
-    for changes in sorted(objects, key=lambda changes: change_location(changes[0])):
-        groups[change_location(changes[0])].append(changes)
-    return groups
 
 
 def object_line(changes: Sequence[Change], where: str = "") -> Text:

@@ -40,7 +40,6 @@ class Screen:
     extra: Callable[[], Mapping[str, Any]] = dict
 
     def show(self, *parts: RenderableType) -> None:
-        """Print text and tables, except with `--json` or `--quiet`."""
         if self.as_json or self.quiet:
             return
         _console(self.out).print(SafeRenderable(Group(*parts)), crop=False)
@@ -91,7 +90,8 @@ class Screen:
     def progress(self, event: str) -> Iterator[OnProgress]:
         """Yield a progress callback that draws a bar on a terminal, and logs lines elsewhere."""
         if self.quiet or not sys.stderr.isatty():
-            yield _progress_logger(event)
+            logger = structlog.get_logger()
+            yield lambda stage, done, total: logger.info(event, stage=stage, done=done, total=total)
             return
         columns = (SpinnerColumn(), TextColumn("{task.description}"), BarColumn())
         with Progress(
@@ -110,16 +110,6 @@ class Screen:
 def note(line: str) -> None:
     """Print one line on standard error, with any control characters replaced."""
     sys.stderr.write(stderr_line(line))
-
-
-def _progress_logger(event: str) -> OnProgress:
-    """Return a progress callback that logs each stage and its counts under the name `event`."""
-    logger = structlog.get_logger()
-
-    def on_progress(stage: str, done: int, total: int) -> None:
-        logger.info(event, stage=stage, done=done, total=total)
-
-    return on_progress
 
 
 def _console(out: TextIO) -> Console:

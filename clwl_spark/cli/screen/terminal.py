@@ -53,14 +53,12 @@ def wrap_text(text: str | Text, width: int) -> Iterator[Text]:
 
 
 def word_and_line_widths(text: str | Text) -> tuple[int, int]:
-    """Return the width of a text's longest word, and of its longest line."""
     lines = str(text).split("\n")
     words = (word for line in lines for word in _WORD.findall(line))
     return max(map(cell_len, words), default=0), max(map(cell_len, lines))
 
 
 def _split_lines(text: str | Text) -> list[Text]:
-    """Split text into styled lines, with its tabs expanded."""
     copy = Text(text) if isinstance(text, str) else text.copy()
     copy.expand_tabs(8)
     return [*copy.split(allow_blank=True)] if "\n" in copy.plain else [copy]
@@ -116,7 +114,6 @@ class Listing:
     title: str | None = None
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Text]:
-        """Yield the lines to a console."""
         return self.lines(options.max_width)
 
     def lines(self, width: int) -> Iterator[Text]:
@@ -143,7 +140,6 @@ class Listing:
         return any(row[column] for row in self.rows)
 
     def _is_number(self, column: int) -> bool:
-        """Return whether a column is numeric, and so aligned to the right."""
         return self.headings[column] in self.numbers
 
     def _column_widths(self, columns: Sequence[int], width: int) -> dict[int, int]:
@@ -204,19 +200,14 @@ class Listing:
             for column, parts in cells.items():
                 has_part = -len(parts) <= position < len(parts)
                 part = parts[position] if has_part else Text()
-                self._append_cell(line, part, column, sizes[column])
+                blanks = " " * (sizes[column] - part.cell_len)
+                padded = (blanks, part) if self._is_number(column) else (part, blanks)
+                for text in (*padded, _GAP):
+                    line.append(text)
             line.rstrip()
             yield line
 
-    def _append_cell(self, line: Text, part: Text, column: int, size: int) -> None:
-        """Add one line of a cell, padded to its column's size, and the gap after it."""
-        blanks = " " * (size - part.cell_len)
-        padded = (blanks, part) if self._is_number(column) else (part, blanks)
-        for text in (*padded, _GAP):
-            line.append(text)
-
     def _labelled_cell(self, row: Sequence[Cell], column: int) -> Text:
-        """Return a cell as "heading: value"."""
         heading = self.headings[column].strip()
         return Text.assemble((heading and f"{heading}: ", "dim"), row[column])
 
@@ -232,6 +223,11 @@ def _record_lines(fields: Sequence[Text], width: int) -> Iterator[Text]:
             lines.append(Text(_GAP) + field)
     for line in lines:
         yield from wrap_text(line, width)
+
+
+def row_of(*values: Cell | int | None) -> list[Cell]:
+    """Return a row of a `Listing`: a count gets thousands separators, and None is blank."""
+    return [f"{value:,}" if isinstance(value, int) else value or "" for value in values]
 
 
 def count_table(title: str, counts: Mapping[str, object]) -> Listing:
@@ -274,7 +270,6 @@ class SafeRenderable:
         self._part = part
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Segment]:
-        """Yield the printable lines."""
         for line in _renderable_lines(self._part, options.max_width):
             for text, style, _ in Text.assemble(line).render(console):
                 yield Segment(printable(text), style)
@@ -337,7 +332,11 @@ def _are_alike_objects(values: Collection[Any]) -> bool:
 def document_parts(document: object) -> Iterator[RenderableType]:
     """Yield terminal text for any JSON: "key: value" lines, then lists as shortened tables."""
     entries = [(key, value) for key, value in flatten_document(document) if value not in (None, "")]
-    tables = {key: value for key, value in entries if _is_list_of_objects(value)}
+    tables = {
+        key: value
+        for key, value in entries
+        if (isinstance(value, list) and bool(value) and isinstance(value[0], dict))
+    }
     for key, value in entries:
         if key not in tables:
             yield f"{key}: {_json_value_text(value) or 'none'}"
@@ -346,10 +345,6 @@ def document_parts(document: object) -> Iterator[RenderableType]:
         more = f" (the first {len(first)} of {len(rows):,})" if len(rows) > len(first) else ""
         yield f"{name}{more}:"
         yield _objects_table(first)
-
-
-def _is_list_of_objects(value: object) -> bool:
-    return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
 
 
 def _objects_table(rows: Sequence[Mapping[str, object]]) -> Listing:

@@ -17,7 +17,6 @@ _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "
 
 
 def verdict_lines(assessment: Assessment) -> Iterator[Text]:
-    """Yield coloured terminal lines on whether messages arrive, and any assumption made."""
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
@@ -32,7 +31,6 @@ def doubt_lines(doubts: Sequence[Doubt]) -> Iterator[Text]:
 
 
 def tolerated_lines(doubts: Sequence[Doubt]) -> Iterator[str]:
-    """Yield a line for each doubt that the verdict leaves out."""
     for doubt in doubts[:_SHOWN_TOLERATED]:
         yield f"Tolerated: {doubt.detail}."
     if doubts[_SHOWN_TOLERATED:]:
@@ -40,7 +38,6 @@ def tolerated_lines(doubts: Sequence[Doubt]) -> Iterator[str]:
 
 
 def dispositions_table(flow: Flow) -> Listing:
-    """Return a terminal table of a put's possible fates, such as delivered, with their shares."""
     unit = "copies" if flow.is_publication else "share"
     rows = [
         (f"{round(share, 3):g}" if flow.is_publication else f"{share:.1%}", ending.phrase)

@@ -23,8 +23,12 @@ def object_at_qmgr(object_name: str, object_qmgr: str) -> str:
     return f"{display_name(object_name)}{at}"
 
 
+def on_qmgr(name: str, qmgr: str | None) -> str:
+    """Return "NAME on QMGR", or only the name if the queue manager is blank."""
+    return f"{name} on {qmgr}" if qmgr else name
+
+
 def format_count(number: float) -> str:
-    """Format a number as a whole one with thousands separators."""
     return f"{number:,.0f}"
 
 

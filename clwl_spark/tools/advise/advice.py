@@ -29,7 +29,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.paths.verdicts import assess
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.snapshot import Condition, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames
 from clwl_spark.tables import CLUSTER_CHANNELS
@@ -90,7 +90,6 @@ class Advice:
         ]
 
     def to_json(self) -> Row:
-        """Return the document of `clwl advise --json`."""
         return {
             c.SNAPSHOT_ID: self.snapshot_id,
             c.QMGR: self.put.qmgr,
@@ -157,7 +156,6 @@ def _best_weights(
 
 
 def _weight_rows(current: Mapping[Channel, int], advised: Mapping[Channel, int]) -> list[Row]:
-    """Build `Advice.weights`."""
     return [
         {
             c.DEST_QMGR: host,
@@ -173,7 +171,6 @@ def _weight_rows(current: Mapping[Channel, int], advised: Mapping[Channel, int])
 def _share_rows(
     ratio: Mapping[str, int], before: Mapping[str, float], after: Mapping[str, float]
 ) -> list[Row]:
-    """Build `Advice.shares`, from the put's shares by host with the old and the new weights."""
     total = sum(ratio.values())
     return [
         {
@@ -255,7 +252,6 @@ def _describe_rivals(put: PutVolume, rivals: set[str]) -> str:
 
 
 def _replay_warning(put: PutVolume, worst: Row, rivals: set[str]) -> str:
-    """Say which host is furthest from its advised share in a replay, and the likely reason."""
     why = "Weights do not divide messages that are bound to one host"
     if rivals:
         why = (
@@ -309,13 +305,6 @@ def _current_weights(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:
     Raises:
         NotAdvisableError: weights do not decide, or CLWLMRUC leaves out routes (SEMANTICS 5).
     """
-    _check_within_clwlmruc(plan, put)
-    _check_has_choice(plan, put)
-    return {(route[c.DEST_QMGR], route[c.CHANNEL]): route[c.CLWLWGHT] for route in plan.routes}
-
-
-def _check_within_clwlmruc(plan: PutPlan, put: PutVolume) -> None:
-    """Raise NotAdvisableError if CLWLMRUC keeps a put from using all of its remote routes."""
     limit = plan.clwlmruc
     remote = sum(not route[c.IS_LOCAL] for route in plan.routes)
     if limit and remote > limit:
@@ -324,10 +313,6 @@ def _check_within_clwlmruc(plan: PutPlan, put: PutVolume) -> None:
             f"{put.qmgr} limits {put.object_name} to {limit} of {remote} remote routes. Run "
             f"{alter('QMGR', CLWLMRUC=remote)} first"
         )
-
-
-def _check_has_choice(plan: PutPlan, put: PutVolume) -> None:
-    """Raise NotAdvisableError if a put can fail, or does not choose among several routes."""
     reasons = {plan.plan[c.REASON], *(route[c.PUT_REASON] or 0 for route in plan.routes)} - {0}
     # Each copy of a publication needs one route, so there is a choice only if there are more.
     is_choice = len(plan.routes) > plan.plan["choices"]
@@ -337,15 +322,14 @@ def _check_has_choice(plan: PutPlan, put: PutVolume) -> None:
             f"a put to {put.object_name} on {put.qmgr} {why}, so weights have no effect. Run `clwl "
             "explain` to see why"
         )
+    return {(route[c.DEST_QMGR], route[c.CHANNEL]): route[c.CLWLWGHT] for route in plan.routes}
 
 
 def _channels_by_host(
     put: PutVolume, ratio: Mapping[str, int], weights: Mapping[Channel, int]
 ) -> dict[str, list[Channel]]:
     """Group channels by destination queue manager; raise unless `ratio` lists exactly those."""
-    hosts = defaultdict(list)
-    for host, channel in sorted(weights):
-        hosts[host].append((host, channel))
+    hosts = group_by(sorted(weights), itemgetter(0))
     for names, fix in (
         (ratio.keys() - hosts.keys(), "Remove from --want"),
         (hosts.keys() - ratio.keys(), "Add to --want"),

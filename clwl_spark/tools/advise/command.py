@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 
 def _parse_ratio(text: str) -> Mapping[str, int]:
-    """Parse the `QM=N,QM=N` value of --want into each queue manager's part of the messages."""
     from clwl_spark.tools.advise.advice import parse_share_ratio
 
     return parse_share_ratio(text)
@@ -86,7 +85,6 @@ class AdviseOptions(flags.ReplayOptions):
         return "--add-host" if self.add_host else ""
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl advise` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -122,7 +120,6 @@ def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice 
 
 
 def show(_context: Context, _options: AdviseOptions, result: Advice | NewHost) -> TextParts:
-    """Yield the advised channel weights, or a new queue host's definitions, for a terminal."""
     from clwl_spark.tools.advise.screen import render_advice
 
     yield from render_advice(result)

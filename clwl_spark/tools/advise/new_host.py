@@ -33,10 +33,11 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import VIEWER, local_rows
+from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.tables import CLUSTER_SENDERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.wording import elimination_reasons
@@ -133,9 +134,9 @@ def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
 
     If the hosts differ in a name's type or alias target, the new host follows the majority.
     """
-    on_new = _group_rows(_rows_of(new, rows), c.QUEUE)
+    on_new = group_by(_rows_of(new, rows), itemgetter(c.QUEUE))
     definitions = _host_definitions(path, rows)
-    on_hosts = _group_rows(definitions, c.QUEUE)
+    on_hosts = group_by(definitions, itemgetter(c.QUEUE))
     chosen = {queue: _majority_rows(models) for queue, models in sorted(on_hosts.items())}
     outvoted = _outvoted_targets(definitions, chosen.values())
     needs: list[Need] = []
@@ -150,15 +151,7 @@ def _rows_of(qmgr: str, rows: Iterable[Row]) -> list[Row]:
     return [row for row in rows if row[c.QMGR] == qmgr]
 
 
-def _group_rows(rows: Iterable[Row], column: str) -> dict[str, list[Row]]:
-    groups: dict[str, list[Row]] = {}
-    for row in rows:
-        groups.setdefault(row[column], []).append(row)
-    return groups
-
-
 def _is_shared(definitions: Iterable[Row]) -> bool:
-    """Return whether any of these queue definitions is shared in a cluster."""
     return any(row[c.CLUSTER] for row in definitions)
 
 
@@ -245,7 +238,7 @@ def _alter_existing_queue(
     if qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
         why = f"its current target is {existing[0][c.TARGET]}: check which applications use it"
         yield Need(new, commands.alter(qtype, queue, TARGET=models[0][c.TARGET]), why)
-    higher = _higher_queue_attributes(models, existing)
+    higher = _higher_attributes(models, existing)
     if higher:
         why = "match the existing hosts: an instance with lower values gets no messages"
         yield Need(new, commands.alter(qtype, queue, **higher), why)
@@ -253,11 +246,11 @@ def _alter_existing_queue(
         yield Need(new, commands.alter(qtype, queue, PUT=True), "puts to it are disabled")
 
 
-def _higher_queue_attributes(models: Sequence[Row], existing: Sequence[Row]) -> dict[str, int]:
+def _higher_attributes(models: Sequence[Row], existing: Sequence[Row]) -> dict[str, int]:
     """Return the models' highest CLWLRANK and CLWLPRTY, each only if `existing` has a lower one."""
     higher = {}
     for keyword, column in RANKING_ATTRIBUTES:
-        best = max(row[column] for row in models)
+        best = max((row[column] for row in models), default=0)
         if any(row[column] < best for row in existing):
             higher[keyword] = best
     return higher
@@ -273,13 +266,11 @@ def cluster_attributes(clusters: Sequence[str]) -> tuple[dict[str, str], list[st
 
 def _majority_rows(rows: Sequence[Row]) -> list[Row]:
     """Keep the queue definitions that have the most common queue type and alias target."""
-    counts = Counter((row[c.QTYPE], row[c.TARGET]) for row in rows)
-    best = min(counts, key=lambda shape: (-counts[shape], *map(str, shape)))
-    return [row for row in rows if (row[c.QTYPE], row[c.TARGET]) == best]
+    by_shape = group_by(rows, itemgetter(c.QTYPE, c.TARGET))
+    return by_shape[min(by_shape, key=lambda shape: (-len(by_shape[shape]), *map(str, shape)))]
 
 
 def _host_definitions(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    """Keep the definitions, on the queue managers where a put ends, of the queues that it uses."""
     return [row for row in rows if row[c.QMGR] in path.hosts and row[c.QUEUE] in path.names]
 
 
@@ -308,7 +299,6 @@ def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
 
 
 def _remotes_naming_a_host(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    """Return the QREMOTEs on a put's path whose RQMNAME names one host of the final queue."""
     return [
         row
         for row in rows
@@ -366,7 +356,8 @@ def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequenc
     names = sorted({str(row[c.QMGR]) for row in models})
     more = " ..." if len(names) > _MAX_LISTED_HOSTS else ""
     text = f"as on {', '.join(names[:_MAX_LISTED_HOSTS])}{more}"
-    differing = _differing_attributes(models)
+    copied = _attributes_to_copy(models[0][c.QTYPE])
+    differing = [name for name, column in copied if len({row[column] for row in models}) > 1]
     if differing:
         text += f"; the hosts differ in {', '.join(differing)}"
     if len(every) > len(models):
@@ -374,12 +365,6 @@ def _likeness_text(models: Sequence[Row], hosts: Collection[str], every: Sequenc
     elif len(names) != len(hosts):
         text += "; not all hosts define it"
     return text
-
-
-def _differing_attributes(models: Sequence[Row]) -> list[str]:
-    """Return the MQSC names of the copied attributes on which the models disagree."""
-    copied = _attributes_to_copy(models[0][c.QTYPE])
-    return [name for name, column in copied if len({row[column] for row in models}) > 1]
 
 
 def channel_needs(
@@ -395,7 +380,7 @@ def channel_needs(
         channels: the CLUSRCVRs in these clusters, and all of the new host's.
         senders: the new host's CLUSSDRs.
     """
-    existing = _group_rows(_rows_of(new, channels), c.CLUSTER)
+    existing = group_by(_rows_of(new, channels), itemgetter(c.CLUSTER))
     taken = {row[c.CHANNEL] for row in channels}
     needs: list[Need] = []
     for cluster in sorted(clusters):
@@ -412,9 +397,12 @@ def channel_needs(
 
 
 def _define_receiver(new: str, name: str, cluster: str, host_rows: Sequence[Row]) -> Need:
-    """Return the step that defines a CLUSRCVR with the best rank and priority of the hosts' own."""
-    # `...` becomes a placeholder to fill in. `{}` stands for a channel with rank and priority 0.
-    attributes = {"CONNAME": ..., "CLUSTER": cluster, **_higher_attributes(host_rows, {})}
+    # `...` becomes a placeholder to fill in.
+    attributes = {
+        "CONNAME": ...,
+        "CLUSTER": cluster,
+        **_higher_attributes(host_rows, [_MQ_DEFAULTS]),
+    }
     command = commands.define("CHANNEL", name, CHLTYPE="CLUSRCVR", **attributes)
     return Need(new, command, f"{new} is not in cluster {cluster}")
 
@@ -429,13 +417,13 @@ def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -
     best = min(
         existing,
         key=lambda channel: (
-            len(_higher_attributes(host_rows, channel)),
+            len(_higher_attributes(host_rows, [channel])),
             -channel[c.CLWLRANK],
             -channel[c.CLWLPRTY],
             channel[c.CHANNEL],
         ),
     )
-    higher = _higher_attributes(host_rows, best)
+    higher = _higher_attributes(host_rows, [best])
     if higher:
         command = commands.alter("CHANNEL", best[c.CHANNEL], CHLTYPE="CLUSRCVR", **higher)
         why = "match the existing hosts' channels: a channel with lower values gets no messages"
@@ -445,18 +433,7 @@ def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -
         yield Need(best[c.QMGR], command, "it is suspended from the cluster")
 
 
-def _higher_attributes(host_rows: Sequence[Row], channel: Row) -> dict[str, int]:
-    """Return the hosts' highest CLWLRANK and CLWLPRTY, each only if it exceeds `channel`'s."""
-    higher = {}
-    for keyword, column in RANKING_ATTRIBUTES:
-        best = max((row[column] for row in host_rows), default=0)
-        if best > channel.get(column, 0):
-            higher[keyword] = best
-    return higher
-
-
 def _unused_channel_name(cluster: str, new: str, taken: Collection[str]) -> str:
-    """Return an unused name of at most 20 characters for the new host's CLUSRCVR."""
     names = (f"{cluster}.{new}", f"TO.{new}")
     short = new[: CHANNEL_NAME_LENGTH - 4]
     numbered = (f"TO.{short}{number}" for number in count(1))
@@ -505,7 +482,6 @@ def _first_repository(cluster: str, channels: Sequence[Row]) -> _Repository | No
 def _connect_to_repository(
     new: str, repository: _Repository, clusters: Sequence[str], senders: Sequence[Row]
 ) -> Iterator[Need]:
-    """Yield the steps that define a CLUSSDR for some clusters, or add them to an existing one."""
     channel = repository.channel
     current_clusters = [row[c.CLUSTER] for row in senders if row[c.CHANNEL] == channel]
     sharing, namelists = _sharing_of(channel, sorted([*clusters, *current_clusters]), new)
@@ -559,7 +535,6 @@ def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str
 
 
 def _rule_against_host(put: Put, new: str, paths: Paths) -> Iterator[str]:
-    """Yield the rule that keeps a put's messages from the new host, if that is a candidate."""
     request = put.request(paths.network.snapshot_id)
     plan = paths.plans[request]
     algorithm = paths.rule_set.semantics.algorithm
@@ -604,7 +579,6 @@ class NewHost:
     why_nothing: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl advise --add-host --json`."""
         return {
             "new_host": self.new,
             "from": self.place.qmgr,
@@ -642,9 +616,17 @@ def advise_new_host(
     request = TraceRequest(put, snapshot_id, rules)
     traced = trace(lake, request)
     path = _current_path(traced)
-    _check_new_host(put, new, snapshot_id, path.hosts)
-    definitions = _read_definitions(lake, traced, path, new, snapshot_id)
-    proposal = _propose(put, new, snapshot_id, path, definitions)
+    if not path.hosts:
+        raise UsageError(
+            f"a put to {put.object_name} on {put.qmgr} does not reach a queue in snapshot "
+            f"{snapshot_id}. Run `clwl trace` to see where it ends up"
+        )
+    if new in path.hosts:
+        raise UsageError(
+            f"{new} already hosts the queue (current hosts: {', '.join(sorted(path.hosts))}). Name "
+            "a different queue manager as the new host"
+        )
+    proposal = _propose(lake, traced, path, new, snapshot_id)
     # The steps on other queue managers leave a decision open, so they cannot be simulated.
     if not tries or proposal.on_others:
         return proposal
@@ -653,58 +635,21 @@ def advise_new_host(
     return replace(proposal, share=share, why_nothing=why)
 
 
-def _check_new_host(put: Put, new: str, snapshot_id: str, hosts: Collection[str]) -> None:
-    """Raise `UsageError` if the put reaches no host, or if `new` is one already."""
-    if not hosts:
-        raise UsageError(
-            f"a put to {put.object_name} on {put.qmgr} does not reach a queue in snapshot "
-            f"{snapshot_id}. Run `clwl trace` to see where it ends up"
-        )
-    if new in hosts:
-        raise UsageError(
-            f"{new} already hosts the queue (current hosts: {', '.join(sorted(hosts))}). Name "
-            "a different queue manager as the new host"
-        )
-
-
-class _Definitions(NamedTuple):
-    """The definitions that decide what a new host needs.
-
-    Attributes:
-        queues: those of the names on the put's path, on all queue managers.
-        clusters: the clusters that the new host must be in.
-        receivers: the CLUSRCVRs in these clusters, and all of the new host's.
-        senders: the new host's CLUSSDRs.
-    """
-
-    queues: list[Row]
-    clusters: set[str]
-    receivers: list[Row]
-    senders: list[Row]
-
-
-def _read_definitions(
+def _propose(
     lake: TableSource, traced: Trace, path: CurrentPath, new: str, snapshot_id: str
-) -> _Definitions:
+) -> NewHost:
+    """Return the steps on the new host and elsewhere, without simulating them."""
     topology = read_checked_topology(lake, [snapshot_id])
     on_path = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
     queues = _owners_rows(on_path, c.QUEUE)
-    queue_clusters = {row[c.CLUSTER] for row in _host_definitions(path, queues) if row[c.CLUSTER]}
+    queue_clusters = _clusters_of(_host_definitions(path, queues))
     # If the queue is not shared, the new host joins the clusters by which messages reach it now.
     clusters = queue_clusters or _clusters_reaching(path.hosts, traced)
 
     is_relevant = F.col(c.CLUSTER).isin(sorted(clusters)) | (F.col(c.QMGR) == new)
     receivers = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)
     all_senders = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
-    senders = all_senders.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != ""))
-    return _Definitions(queues, clusters, receivers, [row.asDict() for row in senders.collect()])
-
-
-def _propose(
-    put: Put, new: str, snapshot_id: str, path: CurrentPath, definitions: _Definitions
-) -> NewHost:
-    """Return the steps on the new host and elsewhere, without simulating them."""
-    queues, clusters, receivers, senders = definitions
+    senders = collect_dicts(all_senders.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != "")))
     on_new = [
         *channel_needs(new, path.hosts, clusters, receivers, senders),
         *queue_needs(path, queues, new),
@@ -714,22 +659,16 @@ def _propose(
     changed = {new, *(need.qmgr for need in on_others)}
     return NewHost(
         new=new,
-        place=put,
+        place=traced.request.place,
         snapshot_id=snapshot_id,
         design=classify_design(path, queues),
         hosts=sorted(path.hosts),
-        on_new=_distinct_needs(on_new),
+        on_new=[
+            same[0] for same in group_by(on_new, lambda need: need.command or need.why).values()
+        ],
         on_others=on_others,
         unchanged=len(members - changed),
     )
-
-
-def _distinct_needs(needs: Sequence[Need]) -> list[Need]:
-    """Drop repeated MQSC steps, because MQ rejects a second DEFINE of the same namelist."""
-    first: dict[str, Need] = {}
-    for need in needs:
-        first.setdefault(need.command or need.why, need)
-    return list(first.values())
 
 
 def _owners_rows(table: DataFrame, name: str) -> list[Row]:
@@ -738,7 +677,7 @@ def _owners_rows(table: DataFrame, name: str) -> list[Row]:
     `name` is the column with the object's name.
     """
     owners = table.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    rows = [row.asDict() for row in local_rows(owners, table, (name, c.CLUSTER)).collect()]
+    rows = collect_dicts(local_rows(owners, table, (name, c.CLUSTER)))
     return sorted(rows, key=itemgetter(c.QMGR, name, c.CLUSTER))
 
 
@@ -768,6 +707,5 @@ def _names_resolved_at(hop: Hop) -> set[str]:
 
 
 def _clusters_reaching(hosts: frozenset[str], traced: Trace) -> set[str]:
-    """Return the clusters whose channels carry the traced messages to the hosts."""
     routes = (route for hop in traced.hops for route in hop.routes if not route[c.IS_LOCAL])
     return {route[c.CLUSTER] for route in routes if route[c.DEST_QMGR] in hosts}

@@ -1,6 +1,7 @@
 """Advised weights, and the definitions of a new host, for a terminal."""
 
 from collections.abc import Iterator
+from operator import itemgetter
 from typing import Final
 
 from rich.console import RenderableType
@@ -9,6 +10,7 @@ from rich.text import Text
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.mq.commands import script
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.paths.verdicts import assess
 from clwl_spark.rows import Row
@@ -20,12 +22,10 @@ _MAX_OBJECTS: Final = 12
 
 
 def render_advice(result: Advice | NewHost) -> Iterator[RenderableType]:
-    """Render the advised CLWLWGHT values, or the definitions that a queue's new host needs."""
     return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
 
 
 def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
-    """Render the definitions that another host of a queue needs."""
     hosts = ", ".join(host.hosts)
     yield f"{host.place.object_name} put at {host.place.qmgr} goes to {hosts}"
     yield f"{host.design}: {DESIGN_TEXTS[host.design]}"
@@ -40,11 +40,11 @@ def new_host_lines(host: NewHost) -> Iterator[RenderableType]:
         why = f" ({host.why_nothing})" if host.why_nothing else ""
         yield f"With these definitions, {host.new} gets {got}{why}"
     if host.unchanged:
-        yield f"{host.unchanged:,} other queue managers in these clusters need no change"
+        others = counted(host.unchanged, "other queue manager")
+        yield f"{others} in these clusters {plural(host.unchanged, 'needs', 'need')} no change"
 
 
 def _closest_weights_note(advice: Advice) -> str:
-    """Return a note that no CLWLWGHT values give the wanted shares, with the largest error."""
     shares = advice.shares
 
     def error_factor(row: Row) -> float:
@@ -61,14 +61,12 @@ def _closest_weights_note(advice: Advice) -> str:
 
 
 def _object_label(row: Row) -> str:
-    """Return an object's name, marked if it is a topic or a queue manager alias."""
     if row[c.OBJECT_TYPE] == ObjectType.TOPIC:
         return f"{row[c.OBJECT_NAME]} (topic)"
     return f"{row[c.OBJECT_NAME]}{' (queue manager alias)' if row[c.OBJECT_QMGR] else ''}"
 
 
 def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
-    """Render advised CLWLWGHT values, the shares they give, their MQSC and their side effects."""
     if advice.flow and advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
     yield from (Text(f"warning: {warning}", style="yellow") for warning in advice.warnings)
@@ -101,23 +99,21 @@ def _advised_weights_table(advice: Advice) -> Listing:
 
     `step` is the whole part of 1000 / CLWLWGHT, which is what MQ really balances by.
     """
-    rows = []
-    for row in advice.weights:
-        figures = (row[c.CLWLWGHT], row["advised"], row["step"])
-        rows.append((row[c.DEST_QMGR], row[c.CHANNEL], *map(str, figures)))
+    figures = itemgetter(c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT, "advised", "step")
+    rows = [[*map(str, figures(row))] for row in advice.weights]
     headings = ("queue manager", "channel", "now", "CLWLWGHT", "step")
     return Listing(headings, rows, {"now", "CLWLWGHT", "step"})
 
 
 def _side_effect_parts(advice: Advice) -> Iterator[RenderableType]:
-    """Render the other objects whose shares the advised weights change, or say that none does."""
     other_count = advice.objects - 1  # `objects` includes the put's own.
+    others = counted(other_count, "other object")
     if not advice.others:
-        unaffected = f"None of the {other_count:,} other objects on these hosts changes its shares"
+        unaffected = f"None of the {others} on these hosts changes its shares"
         yield unaffected if other_count > 0 else "No other object uses these hosts"
         return
     moved = [(_object_label(row), f"{row['moved']:.2%}") for row in advice.others[:_MAX_OBJECTS]]
-    title = f"{len(advice.others):,} of {other_count:,} other objects change as well"
+    title = f"{len(advice.others):,} of {others} change as well"
     yield ""
     yield Listing(("object", "messages rerouted"), moved, {"messages rerouted"}, title)
     yield (

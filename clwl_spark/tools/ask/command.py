@@ -91,7 +91,6 @@ class AskOptions(PeriodOptions):
         return with_parameters(find_question(str(self.name)), name, self.span_in(zone))
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl ask` reads for the named SQL query, or for all queries."""
         from clwl_spark.lakehouse.questions.sql import all_questions
         from clwl_spark.lakehouse.views.definitions import required_tables
         from clwl_spark.tables import COUNT_MARKS, OUTCOMES
@@ -135,7 +134,6 @@ def _recorded_shares_note(context: Context) -> str:
 
 
 def show(_context: Context, _options: AskOptions, answer: QueryAnswer) -> TextParts:
-    """Yield a built-in query's title, rows and legend for a terminal."""
     from clwl_spark.tools.ask.screen import answer_table
 
     yield from answer_table(answer.result)
@@ -159,7 +157,6 @@ def write_page(context: Context, options: AskOptions) -> AnswerPage:
 
 
 def _show_page(_context: Context, _options: AskOptions, written: AnswerPage) -> Iterator[str]:
-    """Yield a line with the number of query results written, and the HTML file's name."""
     yield f"Wrote {len(written.results)} answers to {written.file}"
 
 
@@ -172,7 +169,6 @@ def require_catalog(settings: Settings) -> None:
 
 
 def list_questions() -> QuestionList:
-    """List the built-in SQL queries that `clwl ask` can run."""
     from clwl_spark.lakehouse.questions.asking import QuestionList
     from clwl_spark.lakehouse.questions.sql import all_questions
 
@@ -180,7 +176,6 @@ def list_questions() -> QuestionList:
 
 
 def list_views() -> ViewList:
-    """List the built-in SQL views over the lake's tables, with their columns."""
     from clwl_spark.lakehouse.questions.asking import ViewList
     from clwl_spark.lakehouse.views.definitions import all_views
 
@@ -254,7 +249,6 @@ def main(common: Common, options: AskOptions) -> int:
 
 
 def _create_views(common: Common, options: AskOptions) -> None:
-    """Create the built-in SQL views in the lake's catalog schema, and print their names."""
     from clwl_spark.lakehouse.views.stored import create_views
 
     require_catalog(load_settings(common))
@@ -265,7 +259,6 @@ def _create_views(common: Common, options: AskOptions) -> None:
 
 
 def _print_list(screen: Screen, options: AskOptions) -> None:
-    """Print the built-in SQL views with --views, or else the names of the built-in queries."""
     from clwl_spark.cli.screen.terminal import Listing
     from clwl_spark.tools.ask.screen import view_parts
 

@@ -55,7 +55,6 @@ def run_own_query(
 def _checked_arguments(
     parameters: Mapping[str, Any] | Sequence[Any] | None,
 ) -> dict[str, Any] | list[Any]:
-    """Return a query's parameters as a dict or a list, or raise `UsageError`."""
     if isinstance(parameters, str | bytes) or not isinstance(parameters, Mapping | Sequence | None):
         raise UsageError(
             "invalid parameters: expected a dict for :name markers or a list for ? markers, got "

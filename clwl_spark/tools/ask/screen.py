@@ -16,7 +16,7 @@ from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import describe_undelivered
 from clwl_spark.lakehouse.questions.running import QueryResult
 from clwl_spark.lakehouse.views.definitions import View
-from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 
@@ -74,7 +74,6 @@ def answers_page(
 
 
 def _answer_section(answer: QueryResult) -> str:
-    """Return an HTML section with a built-in query's title, result and SQL."""
     question = answer.question
     note = answer.note and f"<p><strong>Note:</strong> {escape(answer.note)}</p>"
     return (
@@ -86,14 +85,14 @@ def _answer_section(answer: QueryResult) -> str:
 
 
 def _result_html(answer: QueryResult) -> str:
-    """Return a query's result rows as an HTML table, with a note if there are more."""
     if not answer.rows:
         return "<p>None.</p>"
     # This drops the columns that only mark exceptions, if no row has one.
     table = _table_html(answer.for_readers())
     if not answer.more:
         return table
-    return f'{table}<p class="dim">The first {len(answer.rows):,} rows; there are more.</p>'
+    shown = counted(len(answer.rows), "row")
+    return f'{table}<p class="dim">The first {shown}; there are more.</p>'
 
 
 def _table_html(answer: QueryResult) -> str:
@@ -111,7 +110,6 @@ def _table_html(answer: QueryResult) -> str:
 
 
 def _cell_html(column: str, value: object, kind: str) -> str:
-    """Return a formatted value as a `td` element; `kind` is its class attribute."""
     return f"<td{kind}>{escape(format_cell(column, value))}</td>"
 
 
@@ -124,7 +122,6 @@ def _scrolling_table(heads: str, lines: str, label: str) -> str:
 
 
 def _view_sections(views: Iterable[View]) -> str:
-    """Return an HTML section for each view, with its columns and its SQL."""
     return "".join(
         f'<section><h2><code>{escape(view.name)}</code></h2><p class="dim">{escape(view.title)}. '
         f"A row is {escape(view.row)}.</p><details><summary>{len(view.columns)} columns and "
@@ -134,7 +131,6 @@ def _view_sections(views: Iterable[View]) -> str:
 
 
 def _columns_html(view: View) -> str:
-    """Return an HTML table of a view's columns and their meanings."""
     lines = "".join(
         f'<tr><td>{escape(name)}</td><td class="text">{escape(meaning)}</td></tr>'
         for name, meaning in view.columns.items()
@@ -145,14 +141,12 @@ def _columns_html(view: View) -> str:
 
 
 def answer_table(answer: QueryResult) -> list[RenderableType]:
-    """Render a built-in query's title, result rows and legend for a terminal."""
     # This drops the columns that only mark exceptions, if no row has one.
     answer = answer.for_readers()
     parts = _result_parts(answer)
     if answer.more:
-        parts.append(
-            Text(f"Showing the first {len(answer.rows):,} rows; use --limit N for more", "dim")
-        )
+        shown = counted(len(answer.rows), "row")
+        parts.append(Text(f"Showing the first {shown}; use --limit N for more", "dim"))
     if answer.period:
         parts.append(Text(answer.period.text))
     if answer.note:
@@ -186,10 +180,6 @@ def _formatted(row: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
-    """Render the rows of the `failures` query as a count of undelivered messages, then details.
-
-    `has_more` means that the row limit cut the result, so that the total is a lower bound.
-    """
     yield from verdict_lines(Assessment(Verdict.HARM, _failures_sentence(rows, has_more=has_more)))
     yield ""
     for row in rows:
@@ -203,13 +193,10 @@ def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
     `has_more` means that the row limit cut the result, so that the total is a lower bound.
     """
     total = sum(row["failed"] for row in rows)
-    singular = "does not arrive"
-    plural = "do not arrive"
+    verb = plural(total, "does not arrive", "do not arrive")
     # `is_expected` marks an estimated count. The column is absent if no row has one.
     if any(row.get("is_expected") for row in rows):
-        singular = "is not expected to arrive"
-        plural = "are not expected to arrive"
-    verb = singular if total == 1 else plural
+        verb = f"{plural(total, 'is', 'are')} not expected to arrive"
     text = f"{'more than ' if has_more else ''}{counted(total, 'message')} {verb}"
     # The column `failed` counts all messages that do not arrive, including those that wait.
     waiting = sum(row["failed"] for row in rows if row["disposition"] == Disposition.WAITING)
@@ -219,7 +206,6 @@ def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
 
 
 def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
-    """Yield how one sender's puts to an object fail, how many do, and when one last succeeded."""
     cells = _formatted(row)
     target = " on ".join(filter(None, (cells["object_name"], cells["object_qmgr"])))
     count = counted(row["failed"], "expected message" if row.get("is_expected") else "message")
@@ -236,7 +222,6 @@ def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
 
 
 def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
-    """Yield a root cause with its messages and their period, what is wrong, and the fix."""
     cells = _formatted(row)
     name = " on ".join(filter(None, (cells["cause_object"], cells["cause_qmgr"]))) or cells["cause"]
     # `is_expected` marks an estimated count. The column is absent if no row has one.
@@ -253,7 +238,5 @@ def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
 
 
 def view_parts(view: View) -> list[RenderableType]:
-    """Render a SQL view's name and title, and a table of its columns, for a terminal."""
-    rows = [[name, meaning] for name, meaning in view.columns.items()]
     head = Text.assemble((view.name, "bold"), f": {view.title}. A row is {view.row}.")
-    return [head, Listing(["column", "meaning"], rows), Text()]
+    return [head, Listing(["column", "meaning"], [*view.columns.items()]), Text()]

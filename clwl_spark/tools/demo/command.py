@@ -49,7 +49,6 @@ class DemoOptions(Options):
             raise UsageError("--tutorial and --two-days cannot be combined; specify only one")
 
     def table_access(self) -> TableAccess:
-        """Return the table needs of `clwl demo`: it routes messages, and no table must exist."""
         return TableAccess(reads=(), routes=True)
 
 
@@ -86,7 +85,6 @@ class DemoResult:
         )
 
     def to_json(self) -> dict[str, Any]:
-        """Return the result of each step of the demo, for `clwl demo --json`."""
         from clwl_spark.tools.demo import demo
 
         errors = self.night_errors
@@ -125,7 +123,6 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
 
 
 def show(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
-    """Yield the demo's terminal text: whether messages arrive, a sample put, and a review."""
     from clwl_spark.lakehouse.summary.model import Account
     from clwl_spark.tools.demo import demo
     from clwl_spark.tools.demo.screen import put_parts, review_parts, traffic_parts
@@ -144,7 +141,6 @@ def show(context: Context, options: DemoOptions, result: DemoResult) -> TextPart
 
 
 def _next_steps(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
-    """Suggest commands to run on the demo's lake."""
     from rich.text import Text
 
     from clwl_spark.tools.demo import demo
@@ -178,12 +174,10 @@ def _next_steps(context: Context, options: DemoOptions, result: DemoResult) -> T
 
 
 def _notes(_options: DemoOptions, result: DemoResult) -> Iterator[str]:
-    """Return a line for each rejected record or warning from ingesting the demo's cluster."""
     return ingest.problem_notes(result.ingest.to_json())
 
 
 def _tell_story(common: Common, folder: Path) -> int:
-    """Run and print the tutorial's story, by default with a lake in `folder`."""
     with collector_paused():
         from clwl_spark.tools.demo import story as demo_story
 

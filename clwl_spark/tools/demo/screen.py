@@ -43,7 +43,6 @@ def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
 
 
 def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
-    """Yield terminal text on where the demo's sample put goes, and why not over other channels."""
     plan = explanation.plan
     yield Text(f"\nWhere does a put to {plan[c.OBJECT_NAME]} on {plan[c.QMGR]} go?", "bold")
     yield from verdict_lines(explanation.assessment)
@@ -55,7 +54,6 @@ def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
 
 
 def review_parts(review: Review, script: str, qmgr: str) -> Iterator[RenderableType]:
-    """Yield terminal lines on whether the demo's MQSC script is safe, its worst line and a fix."""
     yield Text(f"\nIs it safe to run {script} on {qmgr} tonight?", "bold")
     yield from verdict_lines(review.assessment)
     worst = review.worst

@@ -38,7 +38,6 @@ class Story:
     gate: GateResult
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl demo --tutorial DIR --json`."""
         return {
             "lake": self.lake,
             "folder": str(self.folder),
@@ -75,7 +74,6 @@ def run(context: Context, folder: Path) -> Story:
 
 
 def show(context: Context, story: Story) -> TextParts:
-    """Yield the story on one screen, and the commands to try next."""
     monday, tuesday, wednesday = map(verdict_lines, story.days.values())
     yield Text(
         "Monday: two shops send bookings and labels through the gateway HUB1 to two depots.", "bold"

@@ -123,7 +123,6 @@ def _defines_queue(lake: TableSource, put: Request) -> bool:
 
 
 def _profiles_text(puts: Sequence[PutPermission]) -> str:
-    """Describe which users and groups each matching authority profile allows or forbids to put."""
     by_profile: dict[tuple[str, bool], list[str]] = {}
     for put in puts:
         who = f"{put.entity_type.lower()} {put.entity}"
@@ -159,10 +158,8 @@ def local_publication_note(put: Request, answer: PutPlan, topology: TopologyFram
         return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
     publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
     views = describe_viewers(publication.select(*VIEW_KEY), topology)
-    if put.via == Via.LOCAL:
-        note = _pubscope_note(put, publication, views, topology)
-        if note:
-            return note
+    if put.via == Via.LOCAL and (note := _pubscope_note(put, publication, views, topology)):
+        return note
     topics = matching_topics(select_publications(publication), views, topology)
     return _no_route_note(put, topics.collect())
 
@@ -208,7 +205,6 @@ def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
 
 
 def _topic_text(row: SparkRow) -> str:
-    """Format a topic object with its queue manager and cluster."""
     where = f"in cluster {row[c.CLUSTER]}" if row[c.CLUSTER] else "not shared"
     return f"{row[c.TOPIC]} on {row[c.QMGR]} ({where})"
 
@@ -254,7 +250,6 @@ def _remote_routes(put: PlannedPut) -> list[Row]:
 
 
 def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if the sender has no working channel to a full repository."""
     clusters = {
         candidate[c.CHANNEL_CLUSTER] for candidate in put.candidates if not candidate[c.IS_LOCAL]
     }
@@ -277,7 +272,6 @@ def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
-    """Warn of a put's destination queue managers that may never have reached a full repository."""
     for host, cluster in _hosts_to_check(put):
         problem = repository_problem(put.index, host, cluster)
         # `may_have_joined` means that the host's channels may have worked earlier.
@@ -342,7 +336,6 @@ def _check_stale_records(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if the put goes to a suspended queue manager because no other is left."""
     hosts = {candidate[c.DEST_QMGR] for candidate in _remote_routes(put) if candidate[c.SUSPENDED]}
     if hosts:
         yield _caveat(
@@ -354,7 +347,6 @@ def _check_suspended(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_excluded_instances(put: PlannedPut) -> Iterator[Finding]:
-    """Explain why some instances of the queue are not candidates for the put."""
     if put.is_publication or put.is_delivery or put.reason in UNKNOWN_NAME_REASONS:
         return
     # `path` has the (name, queue manager) of each step of name resolution. A step that names a
@@ -387,7 +379,6 @@ def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
 
 
 def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
-    """Report objects whose names differ from the put's names only in letter case."""
     for kind, name, matches in _names_in_any_case(put):
         other_spellings = {spelling for _, spelling in matches} - {name}
         for other in sorted(other_spellings):
@@ -450,7 +441,6 @@ def _queue_spellings(put: PlannedPut, name: str) -> _Spellings:
 
 
 def _failed_object_spellings(put: PlannedPut) -> _Spellings:
-    """Look up the topic object or queue at which a put's name resolution failed."""
     name = put.plan[c.FAILED_OBJECT]
     if put.plan[c.KIND] == PlanKind.TOPIC:
         topics = put.index.lookup(TOPICS, c.TOPIC, [name], any_case=True)
@@ -465,7 +455,6 @@ def _qmgr_spellings(put: PlannedPut, qmgr: str) -> _Spellings:
 
 
 def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
-    """Report topic objects whose WILDCARD(BLOCK) hides the publication from some subscribers."""
     if put.reason:
         return
     for topic in _topics_above(put):
@@ -511,7 +500,6 @@ def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if messages may use intra-group queuing instead of a channel."""
     qmgr_row = put.index.qmgr(put.qmgr)
     if put.reason or not (qmgr_row.get(c.IGQ) and qmgr_row[c.QSGNAME]):
         return
@@ -549,7 +537,6 @@ def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_unmodelled_attributes(put: PlannedPut) -> Iterator[Finding]:
-    """Warn of attributes on the put's objects that routing does not model."""
     # The snapshot's `caveats` list those attributes by queue manager.
     if not put.index.caveats:
         return

@@ -11,6 +11,7 @@ from clwl_spark.cli.base.options import TextParts, flag, switch
 from clwl_spark.cli.base.runner import LakeOrFiles, execute
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.tables.timestamps import format_micros
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -72,7 +73,6 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
 
 
 def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:
-    """Yield a put's verdict, candidate destinations and routes for a terminal."""
     from clwl_spark.tools.explain.screen import render_explanation
 
     yield render_explanation(result)
@@ -83,11 +83,9 @@ def show(context: Context, options: ExplainOptions, result: Explanation) -> Text
 def _repository_hint(
     context: Context, options: ExplainOptions, plan: Mapping[str, Any]
 ) -> Iterator[str]:
-    """Yield a hint to run `clwl repository`, to see why a sender does not know a put's target."""
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.snapshots.table_source import MemoryTables
     from clwl_spark.tables import columns as c
-    from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
     if isinstance(context.source, MemoryTables):
         return
@@ -100,7 +98,7 @@ def _repository_hint(
         refs = [x for x in catalog.refs if x.snapshot_id == options.snapshot]
         if not refs or catalog.in_force(refs[0].valid_from) != options.snapshot:
             return
-        arguments += ["--at", format_timestamp(from_epoch_micros(refs[0].valid_from))]
+        arguments += ["--at", format_micros(refs[0].valid_from)]
     name = plan[c.RESOLVED_QMGR] or plan[c.RESOLVED_OBJECT] or options.object_name
     command = context.command_line("repository", *arguments, "--object", name)
     yield f"To see where {name} is and why {options.qmgr} does not know it: {command}"

@@ -50,7 +50,7 @@ from clwl_spark.routing.paths.subscription_scopes import (
 )
 from clwl_spark.routing.paths.verdicts import Assessment, assess
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.rules.marking import Rule, keep_most_recently_used
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -65,7 +65,7 @@ from clwl_spark.snapshots.views import (
     repositories_to_ask,
     repository_clusters,
 )
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import collect_dicts, frame_from_rows
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     ROUTE_CANDIDATES,
@@ -159,7 +159,6 @@ class Explanation:
         return unread_share(self.readers)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl explain --json`."""
         return {
             **self.assessment.to_json(),
             **self.flow.to_json(),
@@ -209,7 +208,7 @@ def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
         MissingLakeError: the lake has no snapshots.
         UsageError: an option of the request is invalid.
     """
-    check_put_options(enum_options(request))
+    _check_request(request)
     catalog = snapshot_catalog(lake)
     network = open_network(lake, catalog.chosen(request.snapshot_id))
     rules = RuleSet(request.semantics, request.exit_function)
@@ -224,7 +223,7 @@ def explain_with_paths(
     put = planning_request(request, snapshot.snapshot_id)
     # `paths` always plans such a publication as a later hop, but here it is the first hop, which
     # can have another plan. So it is planned separately.
-    if _is_forwarded_publication(put):
+    if put.object_type == ObjectType.TOPIC and bool(put.object_qmgr):
         answer = plan_requests([put], snapshot.topology_for([put]), paths.rule_set)[put]
     else:
         answer = paths.plans_of([put])[put]
@@ -274,11 +273,6 @@ def _sender_details(
     )
 
 
-def _is_forwarded_publication(put: Request) -> bool:
-    """Return whether the put is a publication that names the queue manager it came from."""
-    return put.object_type == ObjectType.TOPIC and bool(put.object_qmgr)
-
-
 def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
     """Mark the candidate routes that CLWLMRUC (rule 15) eliminates, given the sender's recent use.
 
@@ -305,7 +299,7 @@ def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan
     ]
     types = StructType([*ROUTE_CANDIDATES.schema, *_SENDER_FIELDS])
     marked = keep_most_recently_used(frame_from_rows(lake.spark, rows, types), history)
-    candidates = [row.asDict() for row in marked.select(*ROUTE_CANDIDATES.names).collect()]
+    candidates = collect_dicts(marked.select(*ROUTE_CANDIDATES.names))
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
@@ -359,7 +353,7 @@ def build_explanation(
     return Explanation(
         excluded=excluded,
         request=request,
-        plan=_copy_of(plan, ROUTE_PLANS.names),
+        plan=pick(plan, ROUTE_PLANS.names),
         candidates=_candidates_with_reasons(request, answer),
         routes=[dict(route) for route in answer.routes],
         flow=flow,
@@ -375,17 +369,12 @@ def build_explanation(
 
 
 def _candidates_with_reasons(request: ExplainRequest, answer: PutPlan) -> list[Row]:
-    """Return copies of a put's candidates, each with `why` it was eliminated."""
     algorithm = request.semantics.algorithm
     reasons = elimination_reasons(answer.candidates, request.qmgr, request.via, algorithm)
     return [
-        _copy_of(candidate, ROUTE_CANDIDATES.names) | {"why": why}
+        pick(candidate, ROUTE_CANDIDATES.names) | {"why": why}
         for candidate, why in zip(answer.candidates, reasons, strict=True)
     ]
-
-
-def _copy_of(row: Row, columns: Sequence[str]) -> Row:
-    return {column: row[column] for column in columns}
 
 
 _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
@@ -397,9 +386,8 @@ _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
 """The options of a put that take one of a fixed set of values."""
 
 
-def enum_options(request: ExplainRequest) -> dict[str, str]:
-    """Return the object_type, via, bind and scope of a put to explain, by name."""
-    return {name: getattr(request, name) for name in _ENUM_OPTIONS}
+def _check_request(request: ExplainRequest) -> None:
+    check_put_options({name: getattr(request, name) for name in _ENUM_OPTIONS})
 
 
 def check_put_options(options: Mapping[str, str]) -> None:
@@ -425,7 +413,6 @@ def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
 
 
 def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
-    """Count the resets of a queue manager's balancing counters between consecutive snapshots."""
     pairs = consecutive_pairs(snapshot_ids)
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
@@ -436,7 +423,6 @@ def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[st
 
 
 def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
-    """Warn if the put fails and the snapshot has no definitions of its queue manager."""
     if plan[c.REASON] == 0 or sender.is_defined:
         return []
     text = (
@@ -447,7 +433,6 @@ def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> l
 
 
 def _later_failures(flow: Flow) -> list[str]:
-    """Describe how a put's messages fail on later queue managers, beyond the first hop."""
     later = (
         ending for ending, _ in flow.ranked() if ending.is_harm and ending.qmgr != flow.put.qmgr
     )
@@ -469,7 +454,6 @@ def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails
 
 
 def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
-    """Explain why a put is routed to an object that is not in its sender's cluster cache."""
     # A queue manager that asks only itself is a full repository.
     if list(sender.asks) == [request.qmgr]:
         return (
@@ -483,7 +467,6 @@ def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: Send
 
 
 def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
-    """Return notes on what a put's predicted routes assume: cluster cache, CLWLMRUC, authority."""
     plan = answer.plan
     notes = []
     if plan[c.FIRST_OPEN]:
@@ -504,7 +487,6 @@ def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDe
 
 
 def _view_note(qmgr: str, sender: SenderDetails) -> str:
-    """Say whether the sender's own DISPLAY output or the definitions supply its view."""
     displayed = [table for table, observer in sender.view.items() if observer == qmgr]
     if not displayed:
         return f"{qmgr} is assumed to know every object defined in its clusters"
@@ -574,7 +556,7 @@ def explain_cached(
     A request with a workload exit is never cached, because an exit may answer differently each
     time.
     """
-    check_put_options(enum_options(request))
+    _check_request(request)
     version = None if request.exit_function else plan_cache.current(lake)
     if version is None:
         return explain(lake, request)

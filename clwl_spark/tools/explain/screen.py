@@ -9,6 +9,8 @@ from rich.text import Text
 from clwl_spark.checks.binding_notes import LONG_RUN, binding_sentence
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.cli.screen.wording import on_qmgr
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.rows import Row
@@ -23,9 +25,8 @@ _LEGEND: Final = (
 
 
 def explanation_headline(explanation: Explanation) -> str:
-    """Return a sentence with what the put resolves to, or the reason code that it fails with."""
     plan = explanation.plan
-    target = _name_on_qmgr(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
+    target = on_qmgr(plan[c.OBJECT_NAME], plan[c.OBJECT_QMGR])
     verb = "publishes to" if plan[c.OBJECT_TYPE] == ObjectType.TOPIC else "puts to"
     via = " (over a cluster channel)" if plan[c.VIA] == Via.CLUSTER else ""
     prefix = f"{plan[c.QMGR]} {verb} {target}{via}: "
@@ -42,12 +43,11 @@ def explanation_headline(explanation: Explanation) -> str:
 
 
 def render_explanation(explanation: Explanation) -> RenderableType:
-    """Render the verdict, the candidates and the routes of an explained put."""
     plan = explanation.plan
     parts: list[RenderableType] = [*verdict_lines(explanation.assessment), Text()]
     parts.append(Text(explanation_headline(explanation), style="bold"))
     parts += [Text(line) for line in explanation_cause_lines(explanation)]
-    parts.append(Text(_resolution_note(plan), style="dim"))
+    parts.append(Text(resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
     parts += [Text(f"warning: {text}", style="yellow") for text in _other_warnings(explanation)]
     if explanation.candidates:
@@ -91,7 +91,6 @@ def _ends_elsewhere(explanation: Explanation) -> bool:
 
 
 def explanation_cause_lines(explanation: Explanation) -> Iterator[str]:
-    """Yield why a put's routes fail, what becomes of the message, and how to fix it."""
     for cause in explanation.causes:
         if explanation.plan[c.REASON] == 0:
             yield f"some routes fail with {reason_text(cause.reason)}: {cause.summary}"
@@ -104,13 +103,7 @@ def share_text(route: Row) -> str:
     return f"{route['expected_share']:.1%}{fails}"
 
 
-def _name_on_qmgr(name: str, qmgr: str) -> str:
-    """Return "NAME on QMGR", or only the name if the queue manager is blank."""
-    return f"{name} on {qmgr}" if qmgr else name
-
-
 def _describe_destination(explanation: Explanation) -> str:
-    """Describe what a successful put resolves to, such as a cluster queue with three routes."""
     plan = explanation.plan
     name = plan[c.RESOLVED_OBJECT]
     qmgr = plan[c.RESOLVED_QMGR]
@@ -118,83 +111,71 @@ def _describe_destination(explanation: Explanation) -> str:
     if plan[c.KIND] == PlanKind.LOCAL:
         return "stays on this queue manager" if is_topic else f"the local queue {name}"
     if plan[c.KIND] == PlanKind.XMITQ:
-        end = f" for {name} on {qmgr}" if qmgr else f" for {name}"
-        return f"transmission queue {plan[c.XMITQ]}{end}; no workload balancing"
+        return (
+            f"transmission queue {plan[c.XMITQ]} for {on_qmgr(name, qmgr)}; no workload balancing"
+        )
     # A publication has one choice for each copy.
     if plan[c.KIND] == PlanKind.TOPIC and plan["choices"] > 1:
         return f"topic {name}, a copy to each of {plan['choices']} queue managers"
-    return _describe_balanced_destination(explanation)
-
-
-def _describe_balanced_destination(explanation: Explanation) -> str:
-    """Describe a destination that the workload algorithm chooses a route to, with its counts."""
-    plan = explanation.plan
-    name = plan[c.RESOLVED_OBJECT]
-    qmgr = plan[c.RESOLVED_QMGR]
-    count = len(explanation.routes)
-    routes = "1 route" if count == 1 else f"{count} routes"
+    routes = counted(len(explanation.routes), "route")
     kind = {PlanKind.QUEUE: "cluster queue", PlanKind.TOPIC: "topic"}.get(plan[c.KIND])
     what = f"{kind} {name}" if kind else f"{name} on queue manager {qmgr}"
-    return f"{what}, {routes} from {len(explanation.candidates)} candidates"
+    return f"{what}, {routes} from {counted(len(explanation.candidates), 'candidate')}"
 
 
-def _resolution_note(plan: Row) -> str:
-    """Return a line with the snapshot's name and the names that a put's target resolves to."""
+def resolution_note(plan: Row) -> str:
     path = plan[c.RESOLUTION_PATH] or []
     chain = f", name resolution: {' > '.join(path)}" if len(path) > 1 else ""
     return f"snapshot {plan[c.SNAPSHOT_ID]}{chain}"
 
 
 def _candidates_table(explanation: Explanation) -> Listing:
-    """Return a table of a put's candidate destinations: ranks, priorities, status and verdict."""
     numbers = ("rank", "prty", "net")
     rows = []
     for row in explanation.candidates:
         survives = row[c.ELIMINATED_BY] is None
-        cells = (
-            _destination_label(row),
-            row[c.CHANNEL],
-            _cluster_label(row),
-            f"{row[c.CHANNEL_RANK]}/{row[c.QUEUE_RANK]}",
-            f"{row[c.CHANNEL_PRTY]}/{row[c.QUEUE_PRTY]}",
-            str(row[c.NETPRTY]),
-            row[c.STATUS],
-            verdict_text(row, row["why"]),
-        )
+        cells = candidate_cells(row, "/")
         rows.append([Text(cell or "", "green" if survives else "") for cell in cells])
     headings = ("destination", "channel", "cluster", *numbers, "status", "verdict")
     return Listing(headings, rows, numbers)
 
 
+def candidate_cells(row: Row, between_clusters: str) -> tuple[str, ...]:
+    """Return a candidate's cells. It has two clusters if the queue's is not the channel's."""
+    return (
+        _destination_label(row),
+        row[c.CHANNEL],
+        between_clusters.join(dict.fromkeys((row[c.INSTANCE_CLUSTER], row[c.CHANNEL_CLUSTER]))),
+        f"{row[c.CHANNEL_RANK]}/{row[c.QUEUE_RANK]}",
+        f"{row[c.CHANNEL_PRTY]}/{row[c.QUEUE_PRTY]}",
+        str(row[c.NETPRTY]),
+        row[c.STATUS],
+        verdict_text(row, row["why"]),
+    )
+
+
 def _destination_label(row: Row) -> str:
-    """Return a destination queue manager's name, marked "(local)" or "(alias)" if it is."""
     if row[c.IS_LOCAL]:
         return f"{row[c.DEST_QMGR]} (local)"
-    return f"{row[c.DEST_QMGR]} (alias)" if row[c.IS_ALIAS] else str(row[c.DEST_QMGR])
-
-
-def _cluster_label(row: Row) -> str:
-    """Return a destination's cluster name, or "queue's/channel's" if the two clusters differ."""
-    if row[c.INSTANCE_CLUSTER] == row[c.CHANNEL_CLUSTER]:
-        return str(row[c.CHANNEL_CLUSTER])
-    return f"{row[c.INSTANCE_CLUSTER]}/{row[c.CHANNEL_CLUSTER]}"
+    return f"{row[c.DEST_QMGR]} (alias)" if row.get(c.IS_ALIAS) else str(row[c.DEST_QMGR])
 
 
 def routes_table(explanation: Explanation) -> Listing:
-    """Return a table of the put's routes, with their shares and weights."""
-    rows = [
-        (
-            share_text(route),
-            _destination_label({**route, c.IS_ALIAS: False}),  # This table marks no aliases.
-            route[c.CHANNEL],
-            route[c.CLUSTER],
-            route[c.XMITQ] or "-",
-            str(route[c.CLWLWGHT]),
-        )
-        for route in explanation.routes
-    ]
     headings = ("share", "route", "channel", "cluster", "transmission queue", "weight")
+    # This table marks no aliases.
+    rows = [route_cells({**route, c.IS_ALIAS: False}) for route in explanation.routes]
     return Listing(headings, rows, ("share", "weight"))
+
+
+def route_cells(route: Row) -> tuple[str, ...]:
+    return (
+        share_text(route),
+        _destination_label(route),
+        route[c.CHANNEL],
+        route[c.CLUSTER],
+        route[c.XMITQ] or "-",
+        str(route[c.CLWLWGHT]),
+    )
 
 
 def _rounding_note(routes: Iterable[Row]) -> Iterator[str]:
@@ -210,7 +191,6 @@ def _rounding_note(routes: Iterable[Row]) -> Iterator[str]:
 
 
 def _binding_note(explanation: Explanation) -> str:
-    """Return a sentence on how often MQ chooses a route, given the put's bind option."""
     if all(route[c.IS_LOCAL] for route in explanation.routes):
         return "Only the local queue remains, so there is no workload balancing or binding."
     if topic_string(explanation.plan) is not None:

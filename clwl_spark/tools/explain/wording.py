@@ -11,6 +11,7 @@ from operator import itemgetter
 from typing import Final
 
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RECENTLY_USED, SAME_ROUTE
+from clwl_spark.mq.text.plurals import plural
 from clwl_spark.mq.vocabulary import Algorithm, PlanKind, Via
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
@@ -101,9 +102,7 @@ def _not_in_cluster_text(elimination: _Elimination) -> str:
     # Each cluster column is paired with the flag that says whether the sender is in that cluster.
     flags = ((c.INSTANCE_CLUSTER, c.INSTANCE_SHARED), (c.CHANNEL_CLUSTER, c.CHANNEL_SHARED))
     foreign = list(dict.fromkeys(row[name] for name, shared in flags if not row[shared]))
-    if len(foreign) == 1:
-        return f"{elimination.qmgr} is not in cluster {foreign[0]}"
-    return f"{elimination.qmgr} is not in clusters {' and '.join(foreign)}"
+    return f"{elimination.qmgr} is not in {plural(len(foreign), 'cluster')} {' and '.join(foreign)}"
 
 
 def _cluster_mismatch_text(elimination: _Elimination) -> str:
@@ -182,12 +181,10 @@ def _clwlmruc_text(elimination: _Elimination) -> str:
 
 
 def _on_qmgr_text(winner: Row) -> str:
-    """Format the queue manager of the destination that beat an eliminated one, as `on QM2`."""
     return f"on {winner[c.DEST_QMGR]}"
 
 
 def _attribute_label(elimination: _Elimination, name: str) -> str:
-    """Return an attribute's name, prefixed with "alias" if the candidate is an alias."""
     return f"alias {name}" if elimination.row[c.IS_ALIAS] else name
 
 

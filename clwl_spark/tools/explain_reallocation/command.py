@@ -28,7 +28,6 @@ class ExplainReallocationOptions(Options):
         parse_message_id(self.message_id)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that this command reads: configuration, messages and their routes."""
         from clwl_spark.tables import OUTCOMES, ROUTED
 
         return TableAccess(ROUTED, needs=OUTCOMES.name)
@@ -41,7 +40,6 @@ class ReallocationExplanation:
     messages: Sequence[Mapping[str, Any]]
 
     def to_json(self) -> list[Mapping[str, Any]]:
-        """Return each matching message's reallocation events, for the command's `--json`."""
         return list(self.messages)
 
 
@@ -58,7 +56,6 @@ def run(context: Context, options: ExplainReallocationOptions) -> ReallocationEx
 def show(
     _context: Context, _options: ExplainReallocationOptions, result: ReallocationExplanation
 ) -> TextParts:
-    """Yield terminal text on why a waiting message stayed or moved when its channel stopped."""
     from clwl_spark.tools.explain_reallocation.screen import render_message_reallocation
 
     yield from map(render_message_reallocation, result.messages)

@@ -20,15 +20,21 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import pick
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import OUTCOMES, REALLOCATIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import LEFT_AT, REACHED_AT, STAY_REASON, WAIT_CHANNEL
 from clwl_spark.tables.hops import HOP
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    format_micros,
+    format_timestamp,
+    to_epoch_micros,
+)
 from clwl_spark.tables.waiting import (
     AT,
     DECIDING_RULE,
@@ -126,13 +132,12 @@ class EventOutcome:
 
 
 def _already_sent_text(channel: str, waits: WaitingFilter, snapshot_id: str) -> str:
-    """Explain that a message was sent, because it is not in the backlog that the status shows."""
     # The status gives either the size of the backlog (`last`) or when the channel went down.
     if waits.put_from is None:
-        state = f"had {waits.last or 0:,} messages left to send"
+        state = f"had {counted(waits.last or 0, 'message')} left to send"
         conclusion = "is not one of them"
     else:
-        state = f"has been down since {format_timestamp(from_epoch_micros(waits.put_from))}"
+        state = f"has been down since {format_micros(waits.put_from)}"
         conclusion = "was put before then"
     return (
         f"The message was sent over {channel}. According to snapshot {snapshot_id}, {channel} "
@@ -158,7 +163,6 @@ def describe_outcome(result: EventOutcome) -> list[str]:
 
 
 def _describe_not_eligible(result: EventOutcome) -> list[str]:
-    """Return sentences that say why a message cannot be reallocated, such as bind-on-open."""
     reason = result.ineligible_reason or ""
     why = _NOT_ELIGIBLE.get(reason)
     # The only reason without a fixed text is NAMED_QMGR.
@@ -178,7 +182,6 @@ def _describe_not_eligible(result: EventOutcome) -> list[str]:
 
 
 def _describe_move(result: EventOutcome) -> str:
-    """Say to which channel or queue a message was reallocated."""
     if result.to_channel is not None:
         return (
             f"The message was moved to channel {result.to_channel} and is waiting on "
@@ -193,7 +196,6 @@ def _describe_move(result: EventOutcome) -> str:
 
 
 def _describe_still_favoured(result: EventOutcome) -> list[str]:
-    """Return sentences that say which rule made reallocation choose the stopped channel again."""
     # Rule 0 means that there was no other route at all.
     rule = result.deciding_rule or 0
     stays = f"Reallocation chose {result.channel} ({result.status}) again: {_RULES[0]}."
@@ -286,7 +288,9 @@ def explain_message(
             f"no message {message_id.hex().upper()}{where} has been routed in {lake.root}: check "
             f"the message ID, or run `clwl route --hops {DAILY_HOPS}` first"
         )
-    reallocations = _read_reallocations(lake, message_id)
+    events = done_events(lake).select(EVENT_ID, c.STATUS, c.SNAPSHOT_ID)
+    rows = lake.read_or_empty(REALLOCATIONS.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
+    reallocations = rows.join(events, EVENT_ID).orderBy(EVENT_NUMBER).collect()
     documents = []
     for leg in legs:
         if _is_listed(leg, reallocations):
@@ -354,7 +358,6 @@ def _next_leg(leg: Row, legs: Sequence[Row]) -> Row | None:
 
 
 def parse_message_id(text: str) -> bytes:
-    """Parse a hexadecimal MsgId, or raise UsageError."""
     try:
         return bytes.fromhex(text)
     except ValueError as error:
@@ -364,20 +367,18 @@ def parse_message_id(text: str) -> bytes:
         ) from error
 
 
-def _read_reallocations(lake: Lake, message_id: bytes) -> list[Row]:
-    """Read a message's reallocations in order, each with its channel status and snapshot."""
-    events = done_events(lake).select(EVENT_ID, c.STATUS, c.SNAPSHOT_ID)
-    rows = lake.read_or_empty(REALLOCATIONS.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
-    return rows.join(events, EVENT_ID).orderBy(EVENT_NUMBER).collect()
-
-
 def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleSet) -> Document:
     """Build the JSON that says where a routed message is, and what each channel stop did to it.
 
     `rows` are the stored rows of `reallocations` for its MsgId, in order.
     """
     history = [row for row in rows if _belongs_to_outcome(row, outcome)]
-    events = _event_documents(lake, outcome, history, rules)
+    # A message that was not eligible had no candidates.
+    evaluated = [row for row in history if row[OUTCOME] in _EVALUATED_OUTCOMES]
+    candidates = _candidates_by_situation(lake, outcome, evaluated, rules)
+    events = [
+        _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
+    ]
     channel, xmitq = _current_route(outcome, history)
     sent = None if channel is None else _why_sent(lake, outcome, channel, history)
     summary = sent or _describe_location(outcome, channel, xmitq, history)
@@ -397,20 +398,7 @@ def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleS
     }
 
 
-def _event_documents(
-    lake: Lake, outcome: Row, history: Sequence[Row], rules: RuleSet
-) -> list[Document]:
-    """Explain each of a message's rows of `reallocations`, with the candidates at that stop."""
-    # A message that was not eligible had no candidates.
-    evaluated = [row for row in history if row[OUTCOME] in _EVALUATED_OUTCOMES]
-    candidates = _candidates_by_situation(lake, outcome, evaluated, rules)
-    return [
-        _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
-    ]
-
-
 def _current_route(outcome: Row, history: Sequence[Row]) -> tuple[str | None, str | None]:
-    """Return a message's channel and transmission queue after its last move, if it had any."""
     for row in reversed(history):
         if row[OUTCOME] == Reallocation.MOVED.value:
             return row[TO_CHANNEL], row[TO_XMITQ]
@@ -418,10 +406,9 @@ def _current_route(outcome: Row, history: Sequence[Row]) -> tuple[str | None, st
 
 
 def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
-    """Return whether a row of `reallocations` is about this routed message."""
     # MESSAGE_KEY is a hash of the message and its route, and DUPLICATE numbers identical ones.
-    keys = (c.QMGR, MESSAGE_KEY, DUPLICATE)
-    return all(row[key] == outcome[key] for key in keys)
+    key = itemgetter(c.QMGR, MESSAGE_KEY, DUPLICATE)
+    return bool(key(row) == key(outcome))
 
 
 def _why_sent(lake: Lake, outcome: Row, channel: str, history: Sequence[Row]) -> str | None:
@@ -459,12 +446,10 @@ def _micros(time: datetime) -> int:
 
 
 def _stayed_at_last_stop(history: Sequence[Row]) -> bool:
-    """Return whether the last simulated stop in a message's `history` left it on its channel."""
     return bool(history) and history[-1][OUTCOME] != Reallocation.MOVED.value
 
 
 def _channel_is_up_text(probe: ChannelEvent, snapshot_id: str, history: Sequence[Row]) -> str:
-    """Explain that a message has been sent, because its channel is up."""
     if history:
         was = "waited for" if _stayed_at_last_stop(history) else "was moved to"
         return (
@@ -513,7 +498,6 @@ def _describe_location(
 
 
 def _situation_key(row: Row) -> Situation:
-    """Return the (snapshot, stopped channel, its status) under which a message was reallocated."""
     return Situation(row[c.SNAPSHOT_ID], row[FROM_CHANNEL], row[c.STATUS])
 
 
@@ -537,7 +521,6 @@ def _candidates_by_situation(
 
 
 def _with_reasons(candidates: Sequence[Document], outcome: Row, rules: RuleSet) -> list[Document]:
-    """Return a message's candidates in route order, and add to each `why` it was eliminated."""
     ordered = sorted(candidates, key=itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER))
     reasons = elimination_reasons(ordered, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
     for candidate, why in zip(ordered, reasons, strict=True):
@@ -562,14 +545,13 @@ def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Docum
         object_qmgr=outcome[c.OBJECT_QMGR],
         candidates=candidates,
     )
+    stored = row.asDict()
     names = (EVENT_ID, c.SNAPSHOT_ID, c.STATUS, FROM_CHANNEL, OUTCOME)
     details = (TO_CHANNEL, TO_XMITQ, DECIDING_RULE, INELIGIBLE_REASON, c.REASON)
     return {
-        **{name: row[name] for name in names},
+        **pick(stored, names),
         AT: format_timestamp(row[AT]),
-        **{name: row[name] for name in details},
+        **pick(stored, details),
         "words": describe_outcome(result),
-        "candidates": [
-            {name: candidate[name] for name in _CANDIDATE_KEYS} for candidate in candidates
-        ],
+        "candidates": [pick(candidate, _CANDIDATE_KEYS) for candidate in candidates],
     }

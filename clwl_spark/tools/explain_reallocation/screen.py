@@ -11,7 +11,6 @@ from clwl_spark.cli.screen.terminal import Listing
 
 
 def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
-    """Render what each channel stop did with a waiting message, and the channels considered."""
     head = "{qmgr}, put {put_seq} to {object_name}: {summary}".format_map(message)
     parts: list[RenderableType] = [Text(head, style="bold")]
     for event in message["events"]:
@@ -23,7 +22,6 @@ def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
 
 
 def _candidates_table(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
-    """Return a table of the channels a waiting message could move to, and why each was not used."""
     cells = [
         (row["dest_qmgr"], row["channel"], row["status"], candidate_verdict(row)) for row in rows
     ]

@@ -28,7 +28,6 @@ class Actions(Document):
 
 
 def suggest_actions(context: Context, query: Changeable) -> Actions:
-    """List what-if commands that would change the state of a queue manager, channel or queue."""
     # The suggestions are for the snapshot after the changes that the user has already chosen.
     network = snapshot_paths(context, query.snapshot, query.change).network
     qmgr = query.qmgr
@@ -76,7 +75,6 @@ def _with_on_clause(qmgr: str, command: str) -> str:
 
 
 def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
-    """Yield (label, MQSC) to start or stop a channel, as its current status allows."""
     tables = (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS)
     statuses = {
         row[c.STATUS] for table in tables for row in network.rows(table, sender, c.CHANNEL, channel)
@@ -94,7 +92,6 @@ def _channel_actions(network: Network, sender: str, channel: str) -> _Actions:
 
 
 def _queue_actions(network: Network, qmgr: str, name: str) -> _Actions:
-    """Yield (label, what-if command) to toggle a queue's PUT, and start or stop its consumers."""
     queue = network.queue(qmgr, name)
     label = "Put-disable this instance" if queue[c.PUT_ENABLED] else "Put-enable this instance"
     yield (

@@ -242,7 +242,6 @@ class _UploadDiagnosis:
 
 
 def _diagnose_uploads(context: Context, evidence: queries.Evidence) -> _UploadDiagnosis:
-    """Diagnose a lake's snapshot and traffic together with uploaded files."""
     snapshot_id = context.snapshot(evidence.snapshot)
     # This is the queue manager of the files that do not name their own.
     observer = evidence.qmgr or None
@@ -425,10 +424,6 @@ def _stream_replay(app: Explorer, run: Callable[[Context], HasJson]) -> Response
             raise HTTPException(HTTPStatus.GATEWAY_TIMEOUT)
         progress.update(stage=stage, done=done, total=total)
 
-    def replay() -> str:
-        context = replace(app.context, progress=on_progress)
-        return app.run(run, context)
-
     async def lines() -> AsyncIterator[str]:
         try:
             while not task.done():
@@ -440,7 +435,7 @@ def _stream_replay(app: Explorer, run: Callable[[Context], HasJson]) -> Response
         finally:
             task.cancel()
 
-    task = app.replays.submit(replay)
+    task = app.replays.submit(lambda: app.run(run, replace(app.context, progress=on_progress)))
     return StreamingResponse(lines(), media_type="application/jsonl")
 
 

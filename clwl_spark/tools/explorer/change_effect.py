@@ -98,12 +98,8 @@ def change_effect(changes: Sequence[FlowChange]) -> Row:
         totals["repaired"] += change.messages * sum(change.repaired.values())
 
     rounded = {name: round(total, 6) for name, total in totals.items()}
-    return {**rounded, "queues": _worst_queues(queues)}
-
-
-def _worst_queues(queues: Mapping[str, _QueueEffect]) -> list[Row]:
     ranked = sorted(queues, key=lambda name: (-queues[name].stopped, -queues[name].rerouted, name))
-    return [queues[name].to_json(name) for name in ranked[:_MAX_QUEUES]]
+    return {**rounded, "queues": [queues[name].to_json(name) for name in ranked[:_MAX_QUEUES]]}
 
 
 def _arrival_shifts(change: FlowChange) -> dict[tuple[str, str], float]:

@@ -103,7 +103,6 @@ class PutPath:
     failing_variants: Sequence[Flow]
 
     def to_json(self) -> Row:
-        """Return, as JSON, whether and how a put's messages arrive, and diagrams of their path."""
         paths = self.paths
         flow = self.flow
         return {
@@ -206,14 +205,12 @@ class BeforeAndAfter(Generic[_Answer]):
     after: _Answer
 
     def to_json(self) -> dict[str, Any]:
-        """Return a put's explanation or trace as JSON twice, as `before` and `after` a change."""
         return {"before": self.before.to_json(), "after": self.after.to_json()}
 
 
 def explain_change(
     context: Context, proposal: Proposal, put: ExplainOptions
 ) -> BeforeAndAfter[Explanation]:
-    """Explain one put's routing before and after a proposed change to a snapshot."""
     sides, effect = apply_proposal(context, proposal)
     original = sides.original
     changed = sides.changed
@@ -228,7 +225,6 @@ def explain_change(
 
 
 def trace_change(context: Context, proposal: Proposal, put: TraceOptions) -> BeforeAndAfter[Trace]:
-    """Trace one put over all hops, before and after a proposed change to a snapshot."""
     sides, _ = apply_proposal(context, proposal)
     before, after = (
         trace.run(Context(side, context.settings), replace(put, snapshot=side.snapshot_id, at=None))
@@ -252,7 +248,6 @@ class Dependents:
     not_followed: int
 
     def to_json(self) -> Row:
-        """Return, as JSON, the first puts that depend on an MQ object, and counts of all."""
         return {
             "flows": self.flows[:_MAX_LISTED],
             "flow_count": len(self.flows),
@@ -299,7 +294,6 @@ def find_dependents(
 
 
 def _outage_effects(paths: Paths, flows: Mapping[Put, Flow], outage: Outage) -> dict[Put, str]:
-    """Classify what an outage does to each put's messages, such as `stops` or `rerouted`."""
     # The outage of an object that the snapshot does not have cannot be simulated.
     known_outages = list_components(paths.network).outages([outage.part])
     if all(known.name != outage.name for known in known_outages):
@@ -337,11 +331,7 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
     worst = min(endings, key=lambda ending: ending_state(ending) == "ok")
     # The relays are the queue managers after the first hop that send the messages over a channel.
     later = eventual_flow_hops(paths, flow)[1:]
-    relays = {
-        flow_hop.hop.place.qmgr
-        for flow_hop in later
-        if any(transfer.crossing for transfer in flow_hop.transfers)
-    }
+    relays = {flow_hop.hop.place.qmgr for flow_hop in later if flow_hop.crossings}
     # The worst result can be a mere doubt about the path, which has no share among the endings. It
     # is then shown as 1. `assumed` means that a channel's status is missing, so that even a
     # delivery is unconfirmed.
@@ -354,7 +344,6 @@ def _flow_row(paths: Paths, flow: Flow) -> Row:
 
 
 def draw_routed(context: Context, query: RoutedFlows) -> FlowMap:
-    """Build the diagram of the period's routed messages, or of those of one cause or object."""
     max_nodes = _MAX_UNFOLDED if query.unfold else MAX_ROUTED_NODES
     if not query.kind:
         history = period_history(context)
@@ -429,7 +418,6 @@ class _MapRequest:
 
     @property
     def queue(self) -> str:
-        """The queue whose split among its instances is shown too, if any."""
         return self.name if self.kind == c.QUEUE else ""
 
 
@@ -506,12 +494,13 @@ def _select_flows(
         flows, _, left_out = flows_through(paths, traffic, kind, name)
         return Selection.of(flows, traffic, left_out)
     if kind == c.REASON:
-        return _flows_where(paths, traffic, lambda flow: _fails_with(flow, name))
+        return _flows_where(
+            paths, traffic, lambda flow: any(str(ending.reason) == name for ending in flow.problems)
+        )
     return _flows_where(paths, traffic, lambda flow: _starts_or_ends_in(paths, flow, name))
 
 
 def _cause_by_number(context: Context, snapshot_id: str, wanted: str) -> Finding:
-    """Return the cause that `clwl diagnose` lists under a number, or raise `UsageError`."""
     causes = diagnose_snapshot(context, snapshot_id).causes
     for number, finding in enumerate(causes, 1):
         if str(number) == wanted:
@@ -540,10 +529,6 @@ def _flows_where(
     every = all_flows(paths, traffic)
     wanted = [(flow, weight) for flow, weight in every.flows if is_wanted(flow)]
     return replace(every, flows=wanted)
-
-
-def _fails_with(flow: Flow, reason_code: str) -> bool:
-    return any(str(ending.reason) == reason_code for ending in flow.problems)
 
 
 def _starts_or_ends_in(paths: Paths, flow: Flow, cluster: str) -> bool:

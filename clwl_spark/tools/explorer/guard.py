@@ -33,12 +33,10 @@ _HEADERS: Final = {
 
 
 def error_response(status: int, message: str) -> JSONResponse:
-    """Return an HTTP error response with the body `{"error": message}`."""
     return JSONResponse({"error": message}, status)
 
 
 def _parse_ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
-    """Parse a host as an IP address; None if it is not one."""
     try:
         return ipaddress.ip_address(host)
     except ValueError:
@@ -120,7 +118,6 @@ class Guard:
         await (early or self.app)(scope, receive, send_with_headers)
 
     def _check_source(self, request: Request) -> Response | None:
-        """Return an error response for an unknown Host header, or a request from another site."""
         host = request.headers.get("host", "")
         origin = request.headers.get("origin")
         if not self.access.accepts(host):
@@ -160,7 +157,6 @@ class Guard:
 
     @staticmethod
     def _move_token_to_cookie(request: Request, cookie: str, token: str) -> Response:
-        """Redirect to the same page without the token in its URL, and set the cookie."""
         query = request.url.remove_query_params("token").query
         redirect = RedirectResponse(f"./?{query}" if query else "./", HTTPStatus.SEE_OTHER)
         redirect.set_cookie(cookie, token, httponly=True, samesite="lax")
@@ -168,7 +164,6 @@ class Guard:
 
 
 def _check_size(request: Request) -> Response | None:
-    """Return an error response if the URL or the body is too large for its endpoint."""
     if len(request.scope["raw_path"]) + len(request.scope["query_string"]) > MOST_URL_BYTES:
         message = f"the URL is longer than {MOST_URL_BYTES:,} bytes; use clwl what-if --script"
         return error_response(414, message)

@@ -24,7 +24,7 @@ from clwl_spark.lakehouse.validate.results import GateVerdict, Severity
 from clwl_spark.mq.vocabulary import STATUS_TIERS
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.readers import ReaderState, readers_at
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick, sum_by
 from clwl_spark.snapshots import diff
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Memo
@@ -46,7 +46,11 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    SECOND,
+    format_micros,
+    to_epoch_micros,
+)
 from clwl_spark.tools.diagnose.estate import diagnose_snapshot
 from clwl_spark.tools.lint import command as lint
 from clwl_spark.tools.report.estate import (
@@ -66,7 +70,6 @@ from clwl_spark.tools.what_if.simulate import Proposal, apply_proposal
 
 _MAX_ROWS: Final = 500
 _MAX_MATCHES: Final = 20
-_SECOND: Final = 1_000_000
 _OBJECTS: Final = (c.QMGR, c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER)
 _OTHER_NAMES: Final = (c.APPLNAME, "object", c.SUB_NAME, c.TOPICSTR, "file", "line")
 """Columns that identify something which the map does not show."""
@@ -90,7 +93,6 @@ def snapshot_inventory(
 
 
 def _cached_snapshot_catalog(context: Context) -> SnapshotCatalog:
-    """Return the lake's list of snapshots, cached until the `snapshots` table changes."""
     return context.cached("catalog", [SNAPSHOTS.name], lambda: snapshot_catalog(context.source))
 
 
@@ -159,11 +161,11 @@ def _end_of_lake(context: Context, latest_start: int | None) -> str | None:
         return None
     last_put = covered_period(lake, MESSAGES.name).last_put if lake.exists(MESSAGES.name) else None
     last = max(latest_start, to_epoch_micros(last_put)) if last_put else latest_start
-    return format_timestamp(from_epoch_micros((last // _SECOND + 1) * _SECOND))
+    return format_micros((last // SECOND + 1) * SECOND)
 
 
 def _snapshot_row(snapshot_id: str, valid_from: int | None, status: str | None) -> Row:
-    start = None if valid_from is None else format_timestamp(from_epoch_micros(valid_from))
+    start = None if valid_from is None else format_micros(valid_from)
     return {c.SNAPSHOT_ID: snapshot_id, c.VALID_FROM: start, c.STATUS: status}
 
 
@@ -269,7 +271,6 @@ def _point_to_point(context: Context, objects: Inventory) -> list[Row]:
 
 
 def _cluster_queues_without_reader(objects: Inventory) -> list[Row]:
-    """Return the instances of cluster queues that no application reads, each with its depth."""
     not_open = objects.rows(QUEUE_STATUS, pc.field(c.IPPROCS) == 0)
     names = pa.array({status[c.QUEUE] for status in not_open}, pa.string())
     cluster_queues = objects.rows(
@@ -287,12 +288,10 @@ def _cluster_queues_without_reader(objects: Inventory) -> list[Row]:
 
 
 def _distinct_per_qmgr(rows: list[Row], column: str) -> list[Row]:
-    """Keep one row for each queue manager and value of the column."""
     return list({(row[c.QMGR], row[column]): row for row in rows}.values())
 
 
 def estate_map(context: Context, snapshot: str | None = None) -> EstateMap:
-    """Build the map of all queue managers, grouped by cluster and marked with diagnosed faults."""
     objects = snapshot_inventory(context, snapshot)
     network = snapshot_paths(context, objects.snapshot_id).network
     return map_estate(objects, network, diagnose_snapshot(context, objects.snapshot_id).findings)
@@ -356,21 +355,14 @@ def describe_object(
     objects = snapshot_inventory(context, snapshot, changes)
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
-    senders = _messages_by_sender(context, name)
+    puts = (put for put in first_hop_traffic(context).puts if put[c.OBJECT_NAME] == name)
+    senders = Counter(sum_by((put[c.QMGR], put["messages"]) for put in puts))
     # Add the queue managers that could put to it. Adding 0 keeps the counts of those that did.
     senders.update(dict.fromkeys(_possible_senders(objects, [*queues, *topics]), 0))
     likely = [
         {c.QMGR: qmgr, "messages": messages} for qmgr, messages in senders.most_common(_MAX_MATCHES)
     ]
     return ObjectDetails(name, queues, topics, likely)
-
-
-def _messages_by_sender(context: Context, name: str) -> Counter[str]:
-    senders: Counter[str] = Counter()
-    for put in first_hop_traffic(context).puts:
-        if put[c.OBJECT_NAME] == name:
-            senders[put[c.QMGR]] += put["messages"]
-    return senders
 
 
 def _possible_senders(objects: Inventory, definitions: list[Row]) -> list[str]:
@@ -428,7 +420,6 @@ class ChangedObjects:
 
 
 def changed_objects(context: Context, before: str, after: str) -> ChangedObjects:
-    """Compare two snapshots, and describe each difference in MQSC's words."""
     return ChangedObjects(diff.compare_snapshots(context.source, before, after))
 
 
@@ -460,14 +451,12 @@ def gate_findings(context: Context, snapshot: str | None = None) -> Findings:
 
 
 def _read_findings(context: Context, snapshot_id: str) -> Findings:
-    """Lint a snapshot, and combine the failed checks with those of its stored validation."""
     stored = _latest_validation(context.source, snapshot_id)
     linted = lint.run(context, lint.LintOptions(snapshot_id)).to_json()["results"]
     # The result of a rule that was linted just now replaces its stored one.
     by_gate = {result["gate"]: result for result in (*stored, *linted)}
     gates = [
-        {name: result[name] for name in _GATE}
-        | {"rows": [_objects_of_failure(row) for row in result["rows"]]}
+        pick(result, _GATE) | {"rows": [_objects_of_failure(row) for row in result["rows"]]}
         for result in by_gate.values()
         if result["verdict"] != GateVerdict.PASSED
     ]
@@ -486,7 +475,6 @@ def _objects_of_failure(row: Row) -> Row:
 
 
 def _latest_validation(lake: TableSource, snapshot_id: str) -> list[Row]:
-    """Read each quality gate's result and failing rows from a snapshot's latest validation."""
     results = lake.in_memory(GATE_RESULTS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
     if not results:
         return []

@@ -66,7 +66,6 @@ class Sweep(InSnapshot):
     traffic_times: float = Field(1.0, description="Factor by which to multiply the traffic.")
 
     def for_what_if(self) -> WhatIfOptions:
-        """Convert the HTTP query parameters to the options of `clwl what-if --sweep`."""
         return WhatIfOptions(
             sweep=[self.swept], traffic_times=self.traffic_times, snapshot=self.snapshot
         )
@@ -104,11 +103,9 @@ class PutQuery(InSnapshot):
     )
 
     def for_explain(self) -> ExplainOptions:
-        """Convert the HTTP query parameters to the options of `clwl explain`."""
         return ExplainOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
     def for_trace(self) -> TraceOptions:
-        """Convert the HTTP query parameters to the options of `clwl trace`."""
         return TraceOptions(**self.model_dump(include=set(PutQuery.model_fields)))
 
 
@@ -122,7 +119,6 @@ class Changes(InSnapshot):
     )
 
     def for_what_if(self, method: str = "plans") -> WhatIfOptions:
-        """Convert the HTTP query parameters to the options of `clwl what-if`."""
         return WhatIfOptions(change=tuple(self.change), snapshot=self.snapshot, method=method)
 
 
@@ -133,7 +129,6 @@ class TimedChanges(Changes):
     end: str | None = Field(None, description="Undo them at this timestamp or time of day.")
 
     def for_history(self) -> WhatIfOptions:
-        """Convert the HTTP query parameters to the options of `clwl what-if --method history`."""
         return WhatIfOptions(**self.model_dump(), method="history")
 
 
@@ -161,7 +156,6 @@ class RoundTrip(PutQuery, AfterChanges):
     reply_to_qmgr: str = Field("", description="ReplyToQMgr, if the application sets it.")
 
     def for_trace(self) -> TraceOptions:
-        """Convert the HTTP query parameters to the options of `clwl trace`."""
         return TraceOptions(**self.model_dump(exclude={"change"}))
 
 

@@ -189,7 +189,6 @@ def draw_subject(context: Context, subject: Subject, max_nodes: int) -> FlowMap:
 
 
 def _messages_by_cause(history: History, flows: Sequence[RoutedFlow]) -> dict[str, float]:
-    """Count the messages of `flows` by the ID of the listed cause that they met."""
     ids = {flow.cause: cause.id for cause in history.causes for flow in cause.flows}
     messages: dict[str, float] = {}
     for flow in flows:
@@ -331,7 +330,6 @@ def _ends_of_cause(context: Context, cause_id: str) -> tuple[TimeSpan, Column] |
 
 
 def _span_of_puts(flows: Sequence[RoutedFlow]) -> TimeSpan:
-    """Return the period from the flows' first put up to and including their last."""
     first = min(flow.first_put for flow in flows)
     last = max(flow.last_put for flow in flows)
     return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))

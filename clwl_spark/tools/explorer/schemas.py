@@ -10,6 +10,7 @@ from clwl_spark.lakehouse.summary.doubt import DoubtKind
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.findings import Impact
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import without_keys
 from clwl_spark.tools.report.causes import GROUPS
 from clwl_spark.tools.report.estate import STATES
 from clwl_spark.tools.shared.mqsc.findings import Kind
@@ -420,9 +421,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
 }
 _RESPONSES: Final[_Shape] = {
     **{name: shape | _COMMON for name, shape in _DOCUMENTS.items()},
-    "traffic/flows": {
-        key: shape for key, shape in _DOCUMENTS["flows"].items() if key != "snapshot_id"
-    }
+    "traffic/flows": without_keys(_DOCUMENTS["flows"], ["snapshot_id"])
     | {"selection?": _SELECTION}
     | _COMMON,
     "where": [

@@ -75,7 +75,6 @@ def _searchable_codes(upper: str) -> list[Row]:
 
 
 def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
-    """Yield the name and kind of each object and host in a snapshot."""
     # `receivers` is keyed by queue manager, and `members` by cluster.
     names_by_kind = {
         c.QMGR: objects.receivers,
@@ -92,7 +91,6 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
 
 
 def _topic_strings(context: Context, objects: Inventory) -> set[str]:
-    """Return the topic strings that a topic object defines, or that were published to."""
     puts = first_hop_traffic(context).puts
     published = [put[c.OBJECT_NAME] for put in puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC]
     return {*objects.table(TOPICS)[c.TOPICSTR].to_pylist(), *published}

@@ -74,7 +74,10 @@ class SetAttributes:
         """
         own_tests = {
             "PUT(DISABLED)": put.plan[c.REASON] == Reason.PUT_INHIBITED,
-            _QUEUE_USEQ: self._local_queue_sets_clwluseq(put),
+            _QUEUE_USEQ: any(
+                candidate[c.IS_LOCAL] and self._is_set_on(_QUEUE_USEQ, candidate)
+                for candidate in put.candidates
+            ),
             "CLWLUSEQ of queue managers": self._local_queue_inherits_clwluseq(put),
             "CLWLMRUC": exceeds_clwlmruc(put),
             "CLWLWGHT": any(map(_differ_in_weight, _used_routes(put))),
@@ -94,12 +97,6 @@ class SetAttributes:
             if applied.intersection(attribute.rules)
             and any(self._is_set_on(name, candidate) for candidate in put.candidates)
         }
-
-    def _local_queue_sets_clwluseq(self, put: PutPlan) -> bool:
-        return any(
-            candidate[c.IS_LOCAL] and self._is_set_on(_QUEUE_USEQ, candidate)
-            for candidate in put.candidates
-        )
 
     def _local_queue_inherits_clwluseq(self, put: PutPlan) -> bool:
         """Return whether a local instance has CLWLUSEQ(ANY) from its queue manager.
@@ -163,15 +160,11 @@ def _differ_in_weight(routes: list[Row]) -> bool:
 
 
 def exceeds_clwlmruc(put: PutPlan) -> bool:
-    """Return whether a choice has more remote routes than its sender's CLWLMRUC."""
     limit = put.clwlmruc or DEFAULT_MRUC
     if len(put.routes) <= limit:
         return False
-    for routes in shares_by_choice(put.candidates, limit).values():
-        remote = sum(not route[c.IS_LOCAL] for route, _ in routes)
-        if remote > limit:
-            return True
-    return False
+    choices = shares_by_choice(put.candidates, limit).values()
+    return any(sum(not route[c.IS_LOCAL] for route, _ in routes) > limit for routes in choices)
 
 
 class _NextHop(NamedTuple):
@@ -221,7 +214,6 @@ def _next_hops(paths: Paths, hop: Hop) -> Iterator[_NextHop]:
 
 
 def _differing_at_next_hop(paths: Paths, next_hops: list[_NextHop]) -> set[Put]:
-    """Return the puts that the next queue manager routes differently if they are bound on open."""
     plans = paths.plans_of([request for hop in next_hops for request in (hop.own, hop.bound)])
     return {
         hop.put for hop in next_hops if first_hops(plans[hop.own]) != first_hops(plans[hop.bound])

@@ -26,7 +26,6 @@ class InsightsOptions(flags.ReplayOptions):
     exit: str | None = flags.exit_function()
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl insights` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -40,7 +39,6 @@ class InsightsResult:
     dispositions: DispositionCounts
 
     def to_json(self) -> dict[str, Any]:
-        """Return the findings on what decides routing, for `clwl insights --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             **self.findings.to_json(),
@@ -69,7 +67,6 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
 
 
 def show(context: Context, options: InsightsOptions, result: InsightsResult) -> TextParts:
-    """Yield terminal text on failing puts, deciding workload rules and ineffective attributes."""
     from clwl_spark.cli.screen.dispositions import disposition_lines
     from clwl_spark.cli.screen.verdicts import verdict_lines
     from clwl_spark.tables import columns as c
@@ -90,7 +87,6 @@ def show(context: Context, options: InsightsOptions, result: InsightsResult) -> 
 
 
 def _failure_hints(context: Context, findings: Insights, snapshot_id: str) -> Iterator[str]:
-    """Suggest the `clwl` commands that explain the first put that fails, if any does."""
     from clwl_spark.routing.paths.put_plans import UNKNOWN_NAME_REASONS
     from clwl_spark.tables import columns as c
 

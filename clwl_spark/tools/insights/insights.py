@@ -80,7 +80,6 @@ class Insights:
     failing: Sequence[Row] = ()
 
     def to_json(self) -> Row:
-        """Return the document of `clwl insights --json`."""
         return asdict(self)
 
 
@@ -155,14 +154,12 @@ def _follow_in_batches(
 
 
 def _release_rows(decisions: _Decisions) -> Iterator[Row]:
-    """Yield a row for each put that the other release's rules route differently."""
     for request, decision in decisions.items():
         if decision.moved:
             yield _row(request, decision.messages) | {"moved": decision.moved * decision.messages}
 
 
 def _failing_rows(decisions: _Decisions) -> Iterator[Row]:
-    """Yield a row for each put that fails, with its reason code."""
     for request, decision in decisions.items():
         if decision.reason:
             yield _row(request, decision.messages, (*PUT, c.VIA)) | {c.REASON: decision.reason}
@@ -337,7 +334,6 @@ def _moved_by_other_release(
 
 
 def _deciding_rules(decisions: _Decisions) -> list[Row]:
-    """Count the messages and puts that each rule decides, with the busiest rule first."""
     counts = defaultdict(list)
     for decision in decisions.values():
         if decision.rule is not None:
@@ -380,7 +376,6 @@ def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
 
 
 def _balanced_by_busiest_senders(decisions: _Decisions) -> dict[str, list[Request]]:
-    """Return the requests that each of the busiest queue managers balances, in a fixed order."""
     totals: dict[str, float] = defaultdict(float)
     balanced: dict[str, list[Request]] = defaultdict(list)
     for request, decision in decisions.items():

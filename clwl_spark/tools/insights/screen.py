@@ -68,7 +68,6 @@ def render_insights(
 
 
 def render_failing_puts(findings: Insights, limit: int) -> list[RenderableType]:
-    """Render a table of the puts that fail, with reason codes and counts; nothing if none do."""
     rows = [{**row, c.REASON: reason_text(row[c.REASON])} for row in findings.failing]
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGE_COUNT)
     return _section("Messages that fail", rows, names, "", limit) if rows else []
@@ -85,7 +84,6 @@ def _no_idle_attributes_text(attributes: Sequence[dict[str, Any]]) -> str:
 
 
 def _rule_label(number: int) -> str:
-    """Return a cluster workload rule's number and title. Number 0 means that no rule decided."""
     if not number:
         return "none: balancing, or one destination"
     return f"{number}: {BY_NUMBER[number].title}"
@@ -101,15 +99,11 @@ def _section(
     if not rows:
         return [f"\n{title}: {nothing}"]
     more = f" (the first {limit} of {len(rows)})" if len(rows) > limit else ""
-    cells = []
-    for row in rows[:limit]:
-        texts = tuple(_cell(row[name]) for name in names)
-        cells.append(texts)
+    cells = [[_cell(row[name]) for name in names] for row in rows[:limit]]
     numbers = {name.replace("_", " ") for name in names if isinstance(rows[0][name], int | float)}
     headings = [name.replace("_", " ") for name in names]
     return [f"\n{title}{more}", Listing(headings, cells, numbers)]
 
 
 def _cell(value: object) -> str:
-    """Format a number as a whole one with thousands separators, and anything else as text."""
     return f"{value:,.0f}" if isinstance(value, int | float) else str(value)

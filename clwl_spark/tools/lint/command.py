@@ -41,7 +41,6 @@ class LintOptions(Options):
         object.__setattr__(self, "suites", gates.only_lint())
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl lint` reads: the MQ configuration and `messages`."""
         return replace(super().table_access(), scans_messages=True)
 
 
@@ -60,7 +59,6 @@ class LintResult:
         return bool(self.report.having(GateVerdict.FAILED)) if self.strict else self.report.failed
 
     def to_json(self) -> dict[str, Any]:
-        """Return each lint rule's verdict and failing rows, for `clwl lint --json`."""
         return self.report.to_json()
 
 
@@ -71,7 +69,6 @@ class LintRules:
     rules: Sequence[Gate]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return each lint rule's ID, severity, title, reason and fix, for `--rules --json`."""
         keys = {"id", "severity", "title", "why", "remedy"}
         return [x.words.model_dump(include=keys) for x in self.rules]
 
@@ -92,7 +89,6 @@ def run(context: Context, options: LintOptions) -> LintResult:
 
 
 def show(_context: Context, _options: LintOptions, result: LintResult) -> TextParts:
-    """Yield terminal text on each lint rule that did not pass, with failing rows and a fix."""
     from clwl_spark.cli.screen.gates import explain_failed_gates
 
     yield from explain_failed_gates(result.report, brief=True)
@@ -107,7 +103,6 @@ def _exit_code(_options: LintOptions, result: LintResult) -> int:
 
 
 def _print_rules(screen: Screen, rules: LintRules) -> None:
-    """Print the lint rules with their reasons and fixes, as text or JSON."""
     from clwl_spark.cli.screen.gates import rule_list
 
     screen.document(rules.to_json())

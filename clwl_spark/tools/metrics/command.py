@@ -60,7 +60,6 @@ class MetricsOptions(PeriodOptions):
                 )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl metrics` reads: `runs`, `gate_results` and `messages`."""
         from clwl_spark.tables import GATE_RESULTS, MESSAGES, RUNS
 
         return TableAccess((RUNS.name, GATE_RESULTS.name), scans_messages=True, needs=MESSAGES.name)
@@ -74,7 +73,6 @@ class Metrics:
     text: str
 
     def to_json(self) -> dict[str, Any]:
-        """Return the lake's metrics and when they were read, for `clwl metrics --json`."""
         figures = [asdict(x) for x in self.figures.figures]
         return {
             "at": self.figures.at.isoformat(),
@@ -143,7 +141,6 @@ def parse_address(text: str) -> tuple[str, int]:
 
 
 def _serve(context: Context, options: MetricsOptions, host: str, port: int) -> None:
-    """Serve the lake's metrics to Prometheus over HTTP until the process is stopped."""
     from prometheus_client import make_wsgi_app, start_http_server
 
     from clwl_spark.cli.screen.streams import note

@@ -4,7 +4,6 @@ The daily job adds a snapshot every day, so a new snapshot is no sign of a repai
 which nobody put to the faulty queue.
 """
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import chain
@@ -20,13 +19,14 @@ from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.findings import put_names
-from clwl_spark.routing.paths.model import Put, StoredCause
+from clwl_spark.routing.paths.findings import PutNames, put_names
+from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import by_class
+from clwl_spark.rows import group_by
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.tools.diagnose.traffic import count_puts
-from clwl_spark.tools.report.endings import PutNames, RootCause, RoutedFlow
+from clwl_spark.tools.report.endings import RootCause, RoutedFlow
 from clwl_spark.tools.report.repairs import Status, check_repair
 
 LOOK_BACK: Final = 32 * DAY
@@ -73,8 +73,10 @@ def _with_status(
     The status comes from following the failed puts again under the snapshot of `paths`.
     `has_stopped` means that later traffic did not meet these causes.
     """
-    by_cause = _failures_by_cause(ends)
-    variants = _variants_by_name(lake, paths)
+    harm = (count for count in ends.counts if count.ending.is_harm)
+    by_cause = group_by(harm, lambda count: count.ending.stored_cause)
+    # Any combination of bind option, length and persistence can decide whether a put fails.
+    variants = group_by(count_puts(lake, paths, by_persistence=True), put_names)
     puts = {cause: _puts_to_retry(failures, variants) for cause, failures in by_cause.items()}
     flows = paths.flows(chain.from_iterable(puts.values()))
 
@@ -86,26 +88,6 @@ def _with_status(
         # If no put is known that could be followed again, nothing proves a repair.
         status = standing.status if retried else Status.UNPROVEN
         yield status, failures
-
-
-def _failures_by_cause(ends: DispositionCounts) -> dict[StoredCause, list[EndingCount]]:
-    by_cause = defaultdict(list)
-    for count in ends.counts:
-        if count.ending.is_harm:
-            by_cause[count.ending.stored_cause].append(count)
-    return by_cause
-
-
-def _variants_by_name(lake: Lake, paths: Paths) -> dict[PutNames, list[Put]]:
-    """Group the lake's puts by sender and target.
-
-    A group has one put for each combination of bind option, length and persistence that occurred,
-    because any of these can decide whether a put fails.
-    """
-    variants: dict[PutNames, list[Put]] = defaultdict(list)
-    for put in count_puts(lake, paths, by_persistence=True):
-        variants[put_names(put)].append(put)
-    return variants
 
 
 def _puts_to_retry(

@@ -44,8 +44,10 @@ from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import pick, sum_by
 from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -130,14 +132,17 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     runs = lake.read_or_empty(RUNS.name).withColumn("messages", taken)
     done = runs.where((F.col(c.STATUS) == DONE) & F.col("messages").isNotNull())
     by_engine = _totals_by_engine(done)
-    outcomes = _outcomes_by_reason(done)
-    rejected = _rejects_by_error(lake)
+    reasons = done.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
+    rows = collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
+    outcomes = [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]
+    rejects = lake.read_or_empty(REJECTED_MESSAGES.name)
+    counts = rejects.groupBy(F.coalesce(c.ERROR, F.lit(""))).count().collect()
+    rejected = [Sample(float(count), {"error": error}) for error, count in sorted(counts)]
     if not lake.exists(RUNS.name):  # A wrong folder must not pass for a lake that is only new.
         lake.expect(MESSAGES.name)
     last_run = newest_run(lake)
 
     def of_engine(name: str) -> list[Sample]:
-        """Return one total of the runs as a sample per engine."""
         return [Sample(float(row[name] or 0), {"engine": row["engine"]}) for row in by_engine]
 
     return [
@@ -151,7 +156,7 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
             "Outcomes of messages that arrived out of order.",
             of_engine("out_of_order"),
         ),
-        _counter("clwl_run_seconds", "Total duration of runs.", of_engine("seconds"), "seconds"),
+        _counter("clwl_run_seconds", "Total duration of runs.", of_engine("seconds")),
         _gauge("clwl_rejected_messages", "Rejected messages, by error.", rejected),
         *_last_run_metrics(last_run),
     ]
@@ -163,24 +168,10 @@ def _totals_by_engine(runs: DataFrame) -> list[dict[str, Any]]:
     counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
     sums = (F.sum(name).alias(name) for name in counts)
     totals = runs.groupBy(engine).agg(F.count("*").alias("runs"), *sums)
-    return _collect_dicts(totals.orderBy("engine"))
-
-
-def _outcomes_by_reason(runs: DataFrame) -> list[Sample]:
-    """Return a sample for each MQ reason code, with its outcomes summed over some routing runs."""
-    reasons = runs.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
-    rows = _collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
-    return [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]
-
-
-def _rejects_by_error(lake: Lake) -> list[Sample]:
-    rejects = lake.read_or_empty(REJECTED_MESSAGES.name)
-    counts = rejects.groupBy(F.coalesce(c.ERROR, F.lit(""))).count().collect()
-    return [Sample(float(count), {"error": error}) for error, count in sorted(counts)]
+    return collect_dicts(totals.orderBy("engine"))
 
 
 def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
-    """Return gauges for the latest routing run's times, messages and memory; none without one."""
     if row is None:
         return []
     labels = {"engine": row.get("engine") or "spark"}
@@ -202,12 +193,7 @@ def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
             "clwl_run_unfinished", "1 if the latest run is running or was killed.", [is_running]
         ),
         *(
-            _gauge(
-                name,
-                f"Latest run: {description}",
-                [Sample(float(value), labels)],
-                _unit_from_name(name),
-            )
+            _gauge(name, f"Latest run: {description}", [Sample(float(value), labels)])
             for name, (value, description) in gauges.items()
             if value is not None
         ),
@@ -372,7 +358,6 @@ def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCoun
 
 
 def _earlier_waiting_metric(lake: Lake, period: CoveredPeriod) -> LakeMetric:
-    """Return a gauge of the messages from before a period that still wait for a channel."""
     # `read_basis` counts them. Skip its queries if no message in the whole lake ever had to wait.
     basis = read_basis(lake, period) if has_held(replace(lake, span=ALL_TIME)) else None
     return _gauge(
@@ -384,11 +369,10 @@ def _earlier_waiting_metric(lake: Lake, period: CoveredPeriod) -> LakeMetric:
 
 def _put_time_metric(which: str, micros: int) -> LakeMetric:
     name = f"clwl_{which}_put_timestamp_seconds"
-    return _gauge(name, f"The period's {which} put.", [Sample(micros / SECOND, {})], "seconds")
+    return _gauge(name, f"The period's {which} put.", [Sample(micros / SECOND, {})])
 
 
 def _verdict_metrics(account: Account) -> list[LakeMetric]:
-    """Return the gauges of the period's verdict, its doubts, and the doubts that are tolerated."""
     overall = account.assessment.verdict
     verdicts = [
         Sample(float(verdict == overall), {"verdict": verdict.value}) for verdict in Verdict
@@ -397,9 +381,7 @@ def _verdict_metrics(account: Account) -> list[LakeMetric]:
     by_kind = dict.fromkeys(FINDERS, 0) | Counter(doubt.kind for doubt in account.doubts)
     doubts = [Sample(float(by_kind[kind]), {"kind": kind.value}) for kind in by_kind]
     # Tolerated doubts are those that the verdict leaves out. A doubt's size is its puts or records.
-    tolerated: Counter[DoubtKind] = Counter()
-    for doubt in account.tolerated:
-        tolerated[doubt.kind] += doubt.size or 0
+    tolerated = sum_by((doubt.kind, doubt.size or 0) for doubt in account.tolerated)
     rows = [Sample(float(size), {"kind": kind.value}) for kind, size in tolerated.items()]
     return [
         _gauge("clwl_tolerated_rows", "Puts and records that are no doubt, by kind.", rows),
@@ -428,7 +410,7 @@ def _earlier_failures(
         return
     recent_since = until
     if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
-        recent_since = _last_put_before(until, spans) - DAY
+        recent_since = max(min(span.last, until) for span in spans if span.first < until) - DAY
     # A snapshot that is no longer valid cannot prove a repair.
     snapshot_id = newest if _is_valid_snapshot(lake, newest) else None
     paths_of = paths_by_snapshot(lake, rule_set)
@@ -443,11 +425,6 @@ def _earlier_failures(
     yield from lasting_between(last - LOOK_BACK, recent_since, is_recent=False)
 
 
-def _last_put_before(until: int, spans: Sequence[_PutSpan]) -> int:
-    """Return the time of the last put before `until`; `until` itself if a span extends past it."""
-    return max(min(span.last, until) for span in spans if span.first < until)
-
-
 def _is_valid_snapshot(lake: Lake, snapshot_id: str) -> bool:
     return lake.exists(SNAPSHOTS.name) and any(
         ref.snapshot_id == snapshot_id for ref in snapshot_catalog(lake).refs
@@ -455,7 +432,6 @@ def _is_valid_snapshot(lake: Lake, snapshot_id: str) -> bool:
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
-    """Return the gauges of how many messages arrive, wait or fail, and of the longest delay."""
     # The counts are expected ones if a subscription forwards copies to a choice of hosts.
     basis = {"basis": "expected" if ends.is_expected else "routed"}
     totals = ends.totals
@@ -490,7 +466,6 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
             "clwl_longest_delay_seconds",
             "The longest delay of a late message.",
             [Sample(ends.delays.longest, {})],
-            "seconds",
         ),
     ]
 
@@ -543,18 +518,16 @@ def _backlog_metrics(lake: Lake) -> list[LakeMetric]:
 
 
 def _staleness_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return monitoring gauges: whether stored route predictions are outdated, and since when."""
     # The earliest cause is first. `since` has one sample or none, so its length is the flag.
     causes = stale_causes(lake)
     since = [Sample(causes[0].since.timestamp(), {})] if causes else []
     return [
         _gauge("clwl_restate_needed", "1 if outcomes are stale.", [Sample(float(len(since)), {})]),
-        _gauge("clwl_stale_from_timestamp_seconds", "Earliest stale put time.", since, "seconds"),
+        _gauge("clwl_stale_from_timestamp_seconds", "Earliest stale put time.", since),
     ]
 
 
 def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return gauges of the snapshots by status, and of when the latest valid one took effect."""
     # `ordered` has all snapshots and `refs` the valid ones, both oldest first.
     catalog = snapshot_catalog(lake)
     counts = Counter(snapshot.status or "UNKNOWN" for snapshot in catalog.ordered)
@@ -567,13 +540,15 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
         _gauge("clwl_snapshots", "Topology snapshots, by status.",
                [Sample(float(count), {"status": status})
                 for status, count in sorted(counts.items())]),
-        _gauge(name, "When the latest valid snapshot took effect.", valid, "seconds"),
+        _gauge(name, "When the latest valid snapshot took effect.", valid),
     ]  # fmt: skip
 
 
 def _gate_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return gauges of quality gate verdicts and failing rows, from the latest validations."""
-    rows = _latest_gate_results(lake)
+    results = lake.read_or_empty(GATE_RESULTS.name)
+    newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
+    latest = results.join(newest, ["scope", "judged_at"])
+    rows = collect_dicts(latest.select("scope", "gate", "severity", "verdict", "failing"))
     counts = Counter((row["scope"], row["verdict"]) for row in rows)
     by_verdict = [
         Sample(float(count), {"scope": scope, "verdict": verdict})
@@ -582,7 +557,7 @@ def _gate_metrics(lake: Lake) -> list[LakeMetric]:
     failing = []
     for row in sorted(rows, key=lambda row: (row["scope"], row["gate"])):
         if row["verdict"] != _PASSED:
-            labels = {"scope": row["scope"], "gate": row["gate"], "severity": row["severity"]}
+            labels = pick(row, ("scope", "gate", "severity"))
             failing.append(Sample(float(row["failing"] or 0), labels))
     return [
         _gauge("clwl_gates", "Gates in the latest validation, by verdict.", by_verdict),
@@ -590,36 +565,20 @@ def _gate_metrics(lake: Lake) -> list[LakeMetric]:
     ]
 
 
-def _latest_gate_results(lake: Lake) -> list[dict[str, Any]]:
-    """Return the results of each scope's latest validation."""
-    results = lake.read_or_empty(GATE_RESULTS.name)
-    newest = results.groupBy("scope").agg(F.max("judged_at").alias("judged_at"))
-    latest = results.join(newest, ["scope", "judged_at"])
-    return _collect_dicts(latest.select("scope", "gate", "severity", "verdict", "failing"))
+def _counter(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:
+    return LakeMetric(name, description, _unit_from_name(name), grows=True, samples=tuple(samples))
 
 
-def _counter(name: str, description: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
-    """Build a metric that only increases."""
-    return LakeMetric(name, description, unit, grows=True, samples=tuple(samples))
-
-
-def _gauge(name: str, description: str, samples: Iterable[Sample], unit: str = "") -> LakeMetric:
-    """Build a metric that can rise and fall."""
-    return LakeMetric(name, description, unit, grows=False, samples=tuple(samples))
+def _gauge(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:
+    return LakeMetric(name, description, _unit_from_name(name), grows=False, samples=tuple(samples))
 
 
 def _unit_from_name(name: str) -> str:
-    """Return "seconds" or "bytes" if a metric's name ends with it, and otherwise ""."""
     return next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
 
 
 def _epoch(time: datetime | None) -> float | None:
-    """Convert a datetime to seconds since 1970, and None to None."""
     return None if time is None else to_epoch_micros(time) / SECOND
-
-
-def _collect_dicts(frame: DataFrame) -> list[dict[str, Any]]:
-    return [row.asDict() for row in frame.collect()]
 
 
 _CUMULATIVE: Final = 2
@@ -639,7 +598,6 @@ class LakeCollector(Collector):
         return []
 
     def collect(self) -> Iterator[Metric]:
-        """Read the lake's metrics now, and yield them as Prometheus metric families."""
         yield from map(_prometheus_family, self._read().figures)
 
 
@@ -651,7 +609,6 @@ def prometheus_registry(read: Callable[[], LakeMetrics]) -> CollectorRegistry:
 
 
 def prometheus_text(metrics: LakeMetrics) -> str:
-    """Format metrics in Prometheus' text exposition format."""
     return generate_latest(prometheus_registry(lambda: metrics)).decode("utf-8")
 
 
@@ -671,7 +628,6 @@ def otlp_request(figures: LakeMetrics, lake: str) -> Document:
 
 
 def _prometheus_family(metric: LakeMetric) -> Metric:
-    """Convert a metric to a Prometheus counter or gauge family."""
     family_class = CounterMetricFamily if metric.grows else GaugeMetricFamily
     names = list(metric.samples[0].labels)
     family = family_class(metric.name, metric.words, labels=names)
@@ -681,7 +637,6 @@ def _prometheus_family(metric: LakeMetric) -> Metric:
 
 
 def _otlp_metric(metric: LakeMetric, metrics: LakeMetrics) -> Document:
-    """Convert a metric to OTLP: a cumulative sum for a counter, and otherwise a gauge."""
     points = [_otlp_point(sample, metric, metrics) for sample in metric.samples]
     data: Document = {"gauge": {"dataPoints": points}}
     if metric.grows:
@@ -693,7 +648,6 @@ def _otlp_metric(metric: LakeMetric, metrics: LakeMetrics) -> Document:
 
 
 def _otlp_point(sample: Sample, metric: LakeMetric, metrics: LakeMetrics) -> Document:
-    """Convert a sample to an OTLP data point. A counter's point has a start time too."""
     point = {
         "timeUnixNano": _nanos(metrics.at),
         "asDouble": sample.value,
@@ -705,7 +659,6 @@ def _otlp_point(sample: Sample, metric: LakeMetric, metrics: LakeMetrics) -> Doc
 
 
 def _otlp_attributes(labels: Labels) -> list[Document]:
-    """Convert labels to OTLP's list of string attributes."""
     return [{"key": key, "value": {"stringValue": value}} for key, value in labels.items()]
 
 

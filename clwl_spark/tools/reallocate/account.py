@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_fro
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.rows import Row
+from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.tables import HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -48,7 +49,7 @@ from clwl_spark.tables.hops import (
     HAPPENS,
     HOP,
 )
-from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import LAST, format_micros
 
 ORIGIN: Final = "origin"
 """The queue manager of the first put; null on the first hop."""
@@ -132,7 +133,7 @@ def wait_periods(lake: Lake, qmgrs: Collection[str]) -> list[Row]:
     periods = counted.groupBy(AT_QMGR, c.CHANNEL, HELD_UNTIL, WAIT_END).agg(
         first_arrival.alias(REACHED_AT), F.sum(WEIGHT).alias(WEIGHT)
     )
-    return [row.asDict() for row in periods.collect()]
+    return collect_dicts(periods)
 
 
 def routed_legs(
@@ -223,7 +224,7 @@ def describe_wait(leg: Row, at: int = LAST) -> str:
     wait = f"for {channel} ({leg[WAIT_CAUSE]} of {leg[WAIT_OBJECT]} on {leg[WAIT_QMGR]})"
     if left is None:
         return f"it waits {wait}, and is not reallocated because {_STAYS[leg[STAY_REASON]]}"
-    until = f"until {format_timestamp(from_epoch_micros(left), 'seconds')}"
+    until = f"until {format_micros(left, 'seconds')}"
     end = "reallocated" if leg[GONE_AT] else "sent"
     return (
         f"it waited {wait} {until}, and was then {end}"

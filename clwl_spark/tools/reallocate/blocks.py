@@ -40,7 +40,6 @@ def block_rows(blocks: DataFrame, table: Table) -> DataFrame:
 
 
 def _unpack(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield the rows that are serialized in the blocks' only column, `data`."""
     for batch in batches:
         for data in batch.column(0):
             yield from from_ipc(data.as_buffer()).to_batches()

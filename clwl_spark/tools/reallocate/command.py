@@ -42,7 +42,6 @@ class ReallocateOptions(Options):
         _single_event(self, UTC)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl reallocate` reads (routed messages) and writes."""
         from clwl_spark.tables import OUTCOMES, ROUTED
         from clwl_spark.tools.reallocate.reallocate import REALLOCATION_TABLES
 
@@ -57,7 +56,6 @@ class ReallocationResult:
     notes: Sequence[str]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the messages waiting and moved at each channel event, for `--json`."""
         return self.summary.to_json()
 
 
@@ -108,7 +106,6 @@ def _single_event(options: ReallocateOptions, zone: tzinfo) -> ChannelEvent | No
 
 
 def show(_context: Context, _options: ReallocateOptions, result: ReallocationResult) -> TextParts:
-    """Yield a table of how many waiting messages each channel stop moved, then any notes."""
     from clwl_spark.tools.reallocate.screen import reallocation_notes, reallocation_table
 
     yield reallocation_table(result.summary)

@@ -23,6 +23,7 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.lakehouse.backlogs.channels import DEFAULT_BATCHSZ
 from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     STATUS_TIERS,
@@ -55,7 +56,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_micros, from_epoch_micros
 from clwl_spark.tables.waiting import (
     AT,
     EVENT_NUMBER,
@@ -130,7 +131,6 @@ SenderStatuses = Mapping[tuple[str, Sender], SenderStatus]
 
 
 def senders_frame(spark: SparkSession, senders: Collection[Sender]) -> DataFrame:
-    """Return the distinct (qmgr, channel) pairs as a DataFrame."""
     return frame_from_rows(spark, sorted(set(senders)), "qmgr string, channel string")
 
 
@@ -220,7 +220,6 @@ def check_channels_exist(lake: TableSource, senders: Sequence[tuple[str, str, st
 
 
 def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
-    """Keep the (qmgr, channel) pairs to which messages were ever routed."""
     pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
     used = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
     return used.join(broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
@@ -283,7 +282,6 @@ class ChannelEvent:
 
     @property
     def sender(self) -> Sender:
-        """The (qmgr, channel) of the cluster-sender channel that stops."""
         return self.qmgr, self.channel
 
 
@@ -329,10 +327,9 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
 def _read_event_table(lake: Lake, table: str) -> DataFrame:
     """Open a table of events by its name or location, with its times in microseconds."""
     if has_credentials(table):
-        reason = (
+        raise UsageError(
             "--events has credentials in its URI: remove them and set them in environment variables"
         )
-        raise UsageError(reason)
     # A value with a slash is a path, whose parent folder is opened like a lake.
     folder, slash, name = table.rstrip("/").rpartition("/")
     source = DeltaTables(lake.spark, folder or slash) if slash else lake
@@ -341,11 +338,10 @@ def _read_event_table(lake: Lake, table: str) -> DataFrame:
 
 
 def _check_event_row(event: ChannelEvent, table: str) -> None:
-    """Raise UsageError, naming the table and the row, if `since` or `backlog` is invalid."""
     try:
         check_waiting_options(event.at, event.since, event.backlog, _OPTIONAL_COLUMNS)
     except UsageError as error:
-        at = format_timestamp(from_epoch_micros(event.at))
+        at = format_micros(event.at)
         raise UsageError(
             f"the --events table '{table}' has an invalid row for {event.qmgr} at {at}: "
             f"{error}. Correct that row"
@@ -368,8 +364,8 @@ def check_waiting_options(
             f"{since_name} and {backlog_name} cannot be used together: specify only one of them"
         )
     if since is not None and since >= at:
-        then = format_timestamp(from_epoch_micros(since))
-        now = format_timestamp(from_epoch_micros(at))
+        then = format_micros(since)
+        now = format_micros(at)
         raise UsageError(
             f"{since_name} {then} is not before the time of the event, {now}. It is the time from "
             "which messages have been waiting, so specify an earlier one"
@@ -394,7 +390,10 @@ def resolve_events(lake: Lake, requested: Iterable[ChannelEvent]) -> list[LakeEv
         UnknownEventError: no snapshot is in force yet, or no such queue manager or channel.
     """
     ordered = sorted(requested, key=_event_sort_key)
-    _check_statuses(ordered)
+    for event in ordered:
+        if event.status not in STATUS_TIERS:
+            valid = ", ".join(STATUS_TIERS)
+            raise UsageError(f"invalid channel status '{event.status}': use one of {valid}")
     catalog = snapshot_catalog(lake)
     snapshots = [_snapshot_in_force(event, catalog) for event in ordered]
     channels = [
@@ -415,16 +414,7 @@ def resolve_events(lake: Lake, requested: Iterable[ChannelEvent]) -> list[LakeEv
     return events
 
 
-def _check_statuses(events: Sequence[ChannelEvent]) -> None:
-    """Raise UsageError if an event's status is not one of MQ's channel statuses."""
-    for event in events:
-        if event.status not in STATUS_TIERS:
-            valid = ", ".join(STATUS_TIERS)
-            raise UsageError(f"invalid channel status '{event.status}': use one of {valid}")
-
-
 def _last_event_number(done: DataFrame) -> int:
-    """Return the highest number of the stored events, or 0 if there are none."""
     (number,) = done.agg(F.max(EVENT_NUMBER)).first() or (None,)
     return number or 0
 
@@ -482,7 +472,6 @@ class _LakeBacklogs:
         self._periods = wait_periods(lake, qmgrs) if self._has_current_waits else []
 
     def _snapshots_until(self, at: int) -> Sequence[SnapshotRef]:
-        """Return the snapshots up to the one that is in force at a time."""
         return self._refs[: bisect_right(self._begins, at)]
 
     def filter_for(self, event: ChannelEvent) -> WaitingFilter:
@@ -516,7 +505,6 @@ class _LakeBacklogs:
 
 
 def _starts_of_waits_at(periods: Sequence[Row], at: int) -> list[int]:
-    """Return when each of the stored waits that are in progress at a time began."""
     return [
         period[REACHED_AT] for period in periods if period[REACHED_AT] <= at <= period[HELD_UNTIL]
     ]
@@ -542,7 +530,6 @@ def done_events(lake: Lake) -> DataFrame:
 
 
 def _snapshot_in_force(event: ChannelEvent, catalog: SnapshotCatalog) -> str:
-    """Return the ID of the snapshot in force when a channel stops, or raise UnknownEventError."""
     in_force = catalog.in_force(event.at)
     if in_force is None:
         first = "the lake has no valid snapshot"
@@ -578,15 +565,13 @@ def missing_backlog_note(event: ChannelEvent, missing: int, waiting: int) -> str
     `waiting` counts the messages of the backlog that are in the lake, and `missing` the rest.
     """
     return (
-        f"{_event_label(event)} has a backlog of {missing + waiting:,}, but only {waiting:,} "
-        "messages had been routed to it by then. Those are treated as waiting; the other "
+        f"{_event_label(event)} has a backlog of {missing + waiting:,}, but only "
+        f"{counted(waiting, 'message')} had been routed to it by then. Those are treated as "
+        "waiting; the other "
         f"{missing:,} are not in the lake. Load and route the missing messages, or specify a "
         "smaller backlog"
     )
 
 
 def _event_label(event: ChannelEvent) -> str:
-    """Return `TIME: channel X on QM`, which starts a warning about a channel stop."""
-    return (
-        f"{format_timestamp(from_epoch_micros(event.at))}: channel {event.channel} on {event.qmgr}"
-    )
+    return f"{format_micros(event.at)}: channel {event.channel} on {event.qmgr}"

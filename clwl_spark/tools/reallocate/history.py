@@ -88,15 +88,6 @@ class PriorHistory:
             values[_SEQUENCE_FACTOR] = 0
 
 
-@dataclass(frozen=True, slots=True)
-class _ChannelStop:
-    """An event, reduced to what affects the history."""
-
-    event_id: str
-    qmgr: str
-    snapshot_id: str
-
-
 def prior_histories(
     lake: Lake, events: Sequence[LakeEvent], materialize: Materialize
 ) -> dict[str, PriorHistory]:
@@ -107,12 +98,11 @@ def prior_histories(
     qmgrs = sorted({event.what.qmgr for event in events})
     order = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
     by_qmgr = _histories_after_routing(lake, qmgrs, order)
-    stops = [_ChannelStop(event.event_id, event.what.qmgr, event.snapshot_id) for event in events]
-    resetting = _pending_resets(lake, by_qmgr, stops, order, materialize)
+    resetting = _pending_resets(lake, by_qmgr, events, order, materialize)
 
     # The events' choices are not known yet, so only note which of them start with a reset.
-    for stop in stops:
-        history = by_qmgr[stop.qmgr]
+    for stop in events:
+        history = by_qmgr[stop.what.qmgr]
         if _advance_to_snapshot(history, stop, order, resetting):
             history.resetting.append(stop.event_id)
     return by_qmgr
@@ -211,7 +201,7 @@ def _applied_by_routing(
 def _pending_resets(
     lake: Lake,
     by_qmgr: dict[str, PriorHistory],
-    stops: Sequence[_ChannelStop],
+    stops: Sequence[LakeEvent],
     order: Sequence[str],
     materialize: Materialize,
 ) -> set[tuple[str, str]]:
@@ -231,7 +221,7 @@ def _pending_resets(
 
 
 def _unapplied_transitions(
-    by_qmgr: dict[str, PriorHistory], stops: Sequence[_ChannelStop], order: Sequence[str]
+    by_qmgr: dict[str, PriorHistory], stops: Sequence[LakeEvent], order: Sequence[str]
 ) -> set[_Transition]:
     """Return the snapshot changes that may still reset a queue manager's history for these events.
 
@@ -243,8 +233,8 @@ def _unapplied_transitions(
     for stop in stops:
         position = order.index(stop.snapshot_id) if stop.snapshot_id in order else 0
         for snapshot in order[1 : position + 1]:
-            if snapshot not in by_qmgr[stop.qmgr].applied_snapshots:
-                transitions.add((stop.qmgr, snapshot, previous[snapshot]))
+            if snapshot not in by_qmgr[stop.what.qmgr].applied_snapshots:
+                transitions.add((stop.what.qmgr, snapshot, previous[snapshot]))
     return transitions
 
 
@@ -278,7 +268,7 @@ def _reset_verdicts(rows: DataFrame) -> dict[tuple[str, str, str], bool]:
 
 
 def _advance_to_snapshot(
-    history: PriorHistory, stop: _ChannelStop, order: Sequence[str], resetting: set[tuple[str, str]]
+    history: PriorHistory, stop: LakeEvent, order: Sequence[str], resetting: set[tuple[str, str]]
 ) -> bool:
     """Record in `history` that all configuration snapshots up to a channel stop are applied.
 
@@ -289,9 +279,8 @@ def _advance_to_snapshot(
         return False
     pending = set(order[: order.index(stop.snapshot_id) + 1]) - history.applied_snapshots
     history.applied_snapshots |= pending
-    return any((stop.qmgr, snapshot) in resetting for snapshot in pending)
+    return any((stop.what.qmgr, snapshot) in resetting for snapshot in pending)
 
 
 def _only_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:
-    """Keep the rows whose `qmgr` is one of these."""
     return frame.where(F.col(c.QMGR).isin(list(qmgrs)))

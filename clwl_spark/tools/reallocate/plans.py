@@ -172,7 +172,6 @@ def _direct_plans(plans: Mapping[int, PutPlan], source: TableSource) -> set[int]
 
 
 def _publication_requests(plans: Mapping[int, PutPlan]) -> dict[int, Request]:
-    """Return a request to the topic string of each plan that publishes, by plan ID."""
     publications = {}
     for plan_id, put in plans.items():
         plan = put.plan

@@ -21,6 +21,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes, plan_privately
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
@@ -189,18 +190,16 @@ class EventSummary:
         moved = self.event.waits.moved
         if moved:
             return (
-                f"{moved:,} more messages were reallocated from {self.event.what.channel} earlier "
-                "in this outage; see `clwl ask outages`"
+                f"{counted(moved, 'more message was', 'more messages were')} reallocated from "
+                f"{self.event.what.channel} earlier in this outage; see `clwl ask outages`"
             )
         return None
 
     @property
     def missing(self) -> int:
-        """The number of messages in the backlog that are not in the lake."""
         return self.event.waits.missing(self.counts[WAITING])
 
     def to_json(self) -> dict[str, Any]:
-        """Return an element of `events` in `clwl reallocate --json`."""
         what = self.event.what
         waits = self.event.waits
         return {
@@ -230,7 +229,6 @@ class ReallocationSummary:
     seconds: float = 0.0
 
     def to_json(self) -> dict[str, Any]:
-        """Return the output of `clwl reallocate --json`."""
         totals = {name: sum(event.counts[name] for event in self.events) for name in _COUNTS}
         return {
             "events": [event.to_json() for event in self.events],
@@ -266,7 +264,6 @@ def reallocate(
 
 
 def _iso_timestamp(microseconds: int | None) -> str | None:
-    """Format microseconds since 1970 as ISO 8601; None stays None."""
     return None if microseconds is None else from_epoch_micros(microseconds).isoformat()
 
 
@@ -313,7 +310,6 @@ def _delete_earlier_results(lake: Lake, qmgrs: set[str]) -> None:
 
 
 def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: Progress) -> pa.Table:
-    """Build a `reallocation_events` row for each channel stop, with its counts and progress."""
     rows = []
     for summary in done:
         event = summary.event

@@ -123,7 +123,8 @@ class Reallocator:
         results = _possible_results(puts)
 
         # Each message gets an index into `results`: its reason to stay, or else its new route.
-        put_index = _put_indexes(messages, puts)
+        request_keys = pd.Index(list(puts), dtype=np.int64)
+        put_index = request_keys.get_indexer(messages[REQUEST_KEY].to_numpy())
         result_index = _reasons_to_stay(messages, put_index, event.in_doubt or 0)
         is_eligible = result_index == _ELIGIBLE
         eligible_puts = put_index[is_eligible].astype(np.int32)
@@ -230,13 +231,6 @@ def _possible_results(puts: Mapping[int, Rerouting]) -> list[Row]:
     return results
 
 
-def _put_indexes(messages: pa.Table, puts: Mapping[int, Rerouting]) -> NDArray[np.intp]:
-    """Return the position of each message's put in `puts`, or -1 if it is not there."""
-    request_keys = pd.Index(list(puts), dtype=np.int64)
-    indexes: NDArray[np.intp] = request_keys.get_indexer(messages[REQUEST_KEY].to_numpy())
-    return indexes
-
-
 def _reasons_to_stay(
     messages: pa.Table, put_index: NDArray[np.intp], in_doubt: int
 ) -> NDArray[np.int64]:
@@ -302,7 +296,6 @@ def _columns_of(table: pa.Table) -> dict[str, Any]:
 
 
 def _event_columns(event: LakeEvent, rows: int) -> dict[str, Any]:
-    """Return the columns of `reallocations` that are the same for all of an event's messages."""
     constants = {
         EVENT_ID: event.event_id,
         EVENT_NUMBER: event.number,

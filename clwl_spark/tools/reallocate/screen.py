@@ -3,45 +3,42 @@
 from collections.abc import Iterator
 from typing import Final
 
-from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.cli.screen.terminal import Listing, row_of
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import pick
+from clwl_spark.tables.timestamps import format_micros
 from clwl_spark.tools.reallocate.reallocate import ReallocationSummary
 
 _MAX_EVENTS: Final = 20
 
 
 def reallocation_table(summary: ReallocationSummary) -> Listing:
-    """Return a table of how many waiting messages the latest channel stops moved, with totals."""
     counts = ("waiting", "moved", "still_favoured", "failed", "not_eligible")
     numbers = [name.replace("_", " ") for name in counts]
     rows = []
     for result in summary.events[-_MAX_EVENTS:]:
         stop = result.event.what
-        at = format_timestamp(from_epoch_micros(stop.at))
-        cells = (f"{result.counts[name]:,}" for name in counts)
-        rows.append((at, stop.qmgr, stop.channel, stop.status, *cells))
+        at = format_micros(stop.at)
+        cells = pick(result.counts, counts).values()
+        rows.append(row_of(at, stop.qmgr, stop.channel, stop.status, *cells))
     if len(summary.events) > 1:
-        totals = summary.to_json()
-        cells = (f"{totals[name]:,}" for name in counts)
-        rows.append((f"{len(summary.events):,} events", "", "", "", *cells))
+        totals = pick(summary.to_json(), counts).values()
+        rows.append(row_of(f"{len(summary.events):,} events", "", "", "", *totals))
     headings = ("at", "queue manager", "channel", "status", *numbers)
     return Listing(headings, rows, numbers, "Reallocation of waiting messages")
 
 
 def reallocation_notes(summary: ReallocationSummary) -> list[str]:
-    """Return notes on the first simulated channel stops, such as that no message was waiting."""
     lines = [result.note for result in summary.events if result.note]
-    if len(lines) > _MAX_EVENTS:
-        lines = [
-            *lines[:_MAX_EVENTS],
-            f"and notes on {len(lines) - _MAX_EVENTS:,} more events; --json lists them all",
+    if more := lines[_MAX_EVENTS:]:
+        lines[_MAX_EVENTS:] = [
+            f"and notes on {counted(len(more), 'more event')}; --json lists them all"
         ]
     lines += _in_doubt_notes(summary)
     return ["", *lines] if lines else []
 
 
 def _in_doubt_notes(summary: ReallocationSummary) -> Iterator[str]:
-    """Yield notes on the batches that MQ does not move because they are, or may be, in doubt."""
     # This has the messages in doubt by (queue manager, channel), as of its last stop that had any.
     in_doubt = {}
     for result in summary.events:

@@ -210,7 +210,6 @@ def messages_to_reallocate(lake: Lake, channels: DataFrame, rules: RuleSet) -> D
 
 
 def _ineligible_by_kind(lake: Lake, rows: DataFrame, rules: RuleSet) -> DataFrame:
-    """Return the `ineligible` code of each kind of message in `rows`."""
     # Messages of one kind are equally eligible, so one example decides for all of them.
     kinds = rows.groupBy(_KIND).agg(
         *(F.min_by(column, c.PLAN_ID).alias(column) for column in _EXAMPLE)

@@ -10,7 +10,7 @@ Source: SEMANTICS 9, P18.
 """
 
 import shlex
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -31,6 +31,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.subscriptions import Subscription
+from clwl_spark.rows import group_by
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.tables import MESSAGES, OUTCOMES, SIGHTINGS
@@ -199,7 +200,6 @@ def bucket_width(first: int, last: int, most: int = MAX_BUCKETS) -> int:
 
 
 def optional_datetime(microseconds: int | None) -> datetime | None:
-    """Convert microseconds since 1970 to a UTC datetime, and None to None."""
     return None if microseconds is None else from_epoch_micros(microseconds)
 
 
@@ -259,13 +259,11 @@ class _TopicOutcomes:
 
     @property
     def place(self) -> Put:
-        """The publishing queue manager and the topic string, as a `Put`."""
         _, qmgr, topic = self.key
         return Put(qmgr, topic, object_type=ObjectType.TOPIC.value)
 
     @property
     def outcomes(self) -> int:
-        """The number of publication copies that were routed, over all destinations."""
         return sum(count for _, _, count in self.ways)
 
 
@@ -274,29 +272,16 @@ def follow_publications(aggregate: OutcomeSums, paths_of: OpenPaths) -> tuple[Pu
 
     `paths_of` returns the path engine of a snapshot.
     """
-    by_snapshot = defaultdict[str, list[_TopicOutcomes]](list)
-    for topic in _busiest_topics(aggregate):
-        by_snapshot[topic.key.snapshot_id].append(topic)
+    by_snapshot = group_by(_busiest_topics(aggregate), lambda topic: topic.key.snapshot_id)
     followed = [
         publication
         for snapshot_id, published in list(by_snapshot.items())[:TOP_SNAPSHOTS]
         for publication in _follow_in_snapshot(paths_of(snapshot_id), published)
     ]
-    return tuple(
-        sorted(
-            followed,
-            key=lambda publication: (
-                -publication.outcomes,
-                publication.qmgr,
-                publication.topic,
-                publication.snapshot_id,
-            ),
-        )
-    )
+    return tuple(sorted(followed, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
 
 def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
-    """Return per-route message counts for the busiest publisher-topic pairs, busiest first."""
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(
         (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
@@ -368,7 +353,6 @@ def _copies(
 
 
 def _forwarded_copies(host: str, flow_hop: FlowHop, count: int) -> list[Copies]:
-    """Return the copies that a topic host sends on, of the `count` publications that it gets."""
     # In reverse, so that the first channel to each destination wins.
     links = (
         transfer.crossing.link for transfer in reversed(flow_hop.transfers) if transfer.crossing
@@ -381,7 +365,6 @@ def _forwarded_copies(host: str, flow_hop: FlowHop, count: int) -> list[Copies]:
 
 
 def _subscriptions_on(flow_hop: FlowHop, qmgr: str) -> tuple[Subscription, ...]:
-    """Return the distinct subscriptions on a queue manager that a publication's hop reaches."""
     subscriptions = (
         transfer.subscription for transfer in flow_hop.transfers if transfer.subscription
     )

@@ -5,11 +5,11 @@ A *flow* is the routed messages of one put that ended in one way.
 One finding of the latest snapshot's diagnosis can cover several stored causes.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from itertools import chain
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import reason_text
@@ -23,8 +23,8 @@ from clwl_spark.routing.paths.findings import (
     put_names,
 )
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Ending, Fault, Put, StoredCause
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.model import Fault, Put
+from clwl_spark.rows import Row, group_by, sum_by
 from clwl_spark.snapshots.catalog import SnapshotCatalog
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.tools.diagnose.result import Diagnosis
@@ -40,8 +40,6 @@ _STILL_DIAGNOSED: Final = Standing(
 )
 _END_UNKNOWN: Final = Standing(Status.UNPROVEN, "It is not known whether these messages arrived.")
 _FlowsByCause = Mapping[RootCause, Sequence[RoutedFlow]]
-_Item = TypeVar("_Item")
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,9 +134,8 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
         flows = _flows_that_met(merged.causes, in_period)
         if flows:
             finding = _counted_in_period(merged, flows, routed, totals)
-            listed.append(
-                ListedCause(finding, merged.standing, flows, _last_snapshot(flows, present))
-            )
+            snapshot_id = present.catalog.in_force(_last_put(flows)) if present else None
+            listed.append(ListedCause(finding, merged.standing, flows, snapshot_id))
         elif merged.standing.status == Status.BROKEN:
             # Only later traffic met this cause, so it matters only while it is broken.
             finding = merged.finding or _describe(_flows_that_met(merged.causes, later))
@@ -205,13 +202,6 @@ def _counted_in_period(
     )
 
 
-def _last_snapshot(flows: Sequence[RoutedFlow], present: Present | None) -> str | None:
-    """Return the ID of the snapshot that was in force at the flows' last put."""
-    if not present:
-        return None
-    return present.catalog.in_force(_last_put(flows))
-
-
 def _last_put(flows: Iterable[RoutedFlow]) -> int:
     return max((flow.last_put for flow in flows), default=0)
 
@@ -234,13 +224,11 @@ def _unmet_findings(
 def _problems_by_cause(flows: Iterable[RoutedFlow]) -> dict[RootCause, list[RoutedFlow]]:
     """Group by root cause the flows whose messages failed, are not read or have no known end."""
     problems = (flow for flow in flows if flow.is_problem)
-    return _grouped(problems, lambda flow: flow.cause)
+    return group_by(problems, lambda flow: flow.cause)
 
 
 def _messages_by_put(flows: Iterable[RoutedFlow]) -> dict[PutNames, float]:
-    """Sum the flows' messages by the sender and target of their put."""
-    by_put = _grouped(flows, lambda flow: flow.names)
-    return {names: sum(flow.messages for flow in put_flows) for names, put_flows in by_put.items()}
+    return sum_by((flow.names, flow.messages) for flow in flows)
 
 
 def _rank(cause: ListedCause) -> tuple[object, ...]:
@@ -251,13 +239,6 @@ def _rank(cause: ListedCause) -> tuple[object, ...]:
     finding = cause.finding
     urgency = (GROUPS.index(cause.group), finding.accepted, finding.impact)
     return *urgency, -cause.messages, finding_sort_key(finding)
-
-
-def _grouped(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:
-    groups: dict[_Key, list[_Item]] = {}
-    for item in items:
-        groups.setdefault(key(item), []).append(item)
-    return groups
 
 
 def _standings(
@@ -279,7 +260,7 @@ def _standings(
 
     undecided = {cause: flows for cause, flows in by_cause.items() if cause not in standings}
     retried = _retry_puts(undecided, present)
-    endings = _endings_by_cause(routed)
+    endings = group_by((x for x, _ in routed.counts.endings), lambda ending: ending.stored_cause)
     for cause, flows in undecided.items():
         # A cause has stopped if there are puts under a later snapshot than the last that had it.
         has_stopped = catalog.in_force(last_met[cause]) != catalog.in_force(newest_put)
@@ -317,7 +298,7 @@ def _retry_puts(by_cause: _FlowsByCause, present: Present) -> dict[RootCause, li
     A put is followed once for each set of options that it was made with, such as bind option and
     length, because the fault may depend on them.
     """
-    variants = _grouped(present.puts, put_names)
+    variants = group_by(present.puts, put_names)
 
     def with_options(flows: Sequence[RoutedFlow]) -> list[Put]:
         return sorted(
@@ -327,11 +308,6 @@ def _retry_puts(by_cause: _FlowsByCause, present: Present) -> dict[RootCause, li
     puts = {cause: with_options(flows) for cause, flows in by_cause.items()}
     retried = present.paths.flows(chain.from_iterable(puts.values()))
     return {cause: [retried[put] for put in puts[cause]] for cause in puts}
-
-
-def _endings_by_cause(routed: RoutedEndings) -> dict[StoredCause, list[Ending]]:
-    endings = (ending for ending, _ in routed.counts.endings)
-    return _grouped(endings, lambda ending: ending.stored_cause)
 
 
 def _describe(flows: Sequence[RoutedFlow]) -> Finding:

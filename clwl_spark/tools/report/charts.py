@@ -43,7 +43,6 @@ class HostCharts:
     compared: int
 
     def to_json(self) -> Row:
-        """Return each chart's drawing, and its shares with their reasons."""
         charts = [_chart_json(history) for history in self.histories]
         return {"charts": charts, "compared": self.compared}
 

@@ -38,7 +38,6 @@ class ReportOptions(PeriodOptions):
             )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl report` reads: configuration, messages and routes."""
         from clwl_spark.tables import (
             COUNT_MARKS,
             OBSERVED_ROUTES,
@@ -60,7 +59,6 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
-    """Yield a terminal summary of the HTML report: verdict, totals, main causes and file name."""
     from clwl_spark.cli.screen.verdicts import verdict_lines
     from clwl_spark.tools.report.write import cause_lines, totals_text
 

@@ -25,7 +25,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, topic_string
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick, sum_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.wording import elimination_reasons
 
@@ -35,8 +35,10 @@ def ending_state(ending: Ending) -> str:
 
     `warn` means that the message is not delivered, but that this is not counted as harm.
     """
-    if ending.is_harm or ending.is_unknown:
-        return "harm" if ending.is_harm else "unknown"
+    if ending.is_harm:
+        return "harm"
+    if ending.is_unknown:
+        return "unknown"
     return "ok" if ending.disposition == Disposition.DELIVERED else "warn"
 
 
@@ -81,7 +83,12 @@ class _Drawing:
         flow_hops = {flow_hop.hop.place: flow_hop for flow_hop in flow.flow_hops}
         for put, flow_hop in flow_hops.items():
             self._node(put).update(
-                _describe_decision(flow_hop.hop, self._algorithm), is_reached=True
+                {
+                    "resolves_to": _resolution_label(flow_hop.hop),
+                    "decision": _choice_label(flow_hop.hop),
+                    "eliminated": _eliminated_candidates(flow_hop.hop, self._algorithm),
+                },
+                is_reached=True,
             )
 
         stops: list[_Stop] = []
@@ -113,7 +120,6 @@ class _Drawing:
                 self._endings[node][ending] += weight * share * part / total
 
     def _last_node(self, flow: Flow, ending: Ending) -> int:
-        """Return the ID of the node for the last hop on the path to an ending."""
         hops = flow.path_to(ending)
         return int(self._node(hops[-1].place if hops else flow.put)["id"])
 
@@ -179,7 +185,6 @@ class _Drawing:
         )
 
     def endings_at(self, node: int) -> list[Row]:
-        """Return JSON rows for the fates of messages that stop at a diagram node, with shares."""
         return [
             ending.to_json() | {"share": round(share, 9), "state": ending_state(ending)}
             for ending, share in self._endings[node].items()
@@ -187,7 +192,6 @@ class _Drawing:
 
 
 def _edge(source: int, target: int, transfer: Transfer) -> Row:
-    """Return the edge between two nodes, without its share."""
     link = transfer.crossing and transfer.crossing.link
     return {
         "from": source,
@@ -199,21 +203,11 @@ def _edge(source: int, target: int, transfer: Transfer) -> Row:
 
 
 def _edge_state(transfer: Transfer) -> str:
-    """Return `harm` if messages wait for the route's channel, `unknown` if unsure, else `ok`."""
     if transfer.wait:
         return "harm"
     crossing = transfer.crossing
     is_unsure = crossing and (crossing.is_assumed or crossing.doubts)
     return "unknown" if is_unsure else "ok"
-
-
-def _describe_decision(hop: Hop, algorithm: Algorithm) -> Row:
-    """Return a diagram node's fields: what a put resolves to, and why destinations lost."""
-    return {
-        "resolves_to": _resolution_label(hop),
-        "decision": _choice_label(hop),
-        "eliminated": _eliminated_candidates(hop, algorithm),
-    }
 
 
 def _resolution_label(hop: Hop) -> str:
@@ -472,7 +466,6 @@ def _rests_on_assumption(flow: Flow) -> bool:
 
 
 def _failed_streamq_copies(flow: Flow) -> list[tuple[Ending, float]]:
-    """Return the endings and shares of a put's STREAMQ copies that fail or may fail."""
     problems = flow.problems
     return [(ending, share) for ending, share in flow.streamed.items() if ending in problems]
 
@@ -505,7 +498,8 @@ def _group_minor_nodes(
     hosts have a state.
     """
     sizes = _sizes_by_state(streams, column)
-    ranked = _worst_and_busiest_first(sizes)
+    # Rank nodes by their messages in the worst state, then in the next worst, and so on.
+    ranked = sorted(sizes, key=lambda node: ([-round(x, _DIGITS) for x in sizes[node]], node))
     if len(ranked) <= max_nodes:
         return {node: node for node in ranked}
 
@@ -515,29 +509,16 @@ def _group_minor_nodes(
     drawn_as = {node: node for node in ranked[:named_count]}
     drawn_as |= _merged_into_groups(ranked[named_count:], group_of)
     worst_first = sorted(drawn_as, key=lambda node: _STATES.index(node.state or "ok"))
-    return {node: drawn_as[node] for node in worst_first}
+    return pick(drawn_as, worst_first)
 
 
 def _sizes_by_state(streams: Sequence[Stream], column: int) -> dict[_Node, list[float]]:
-    """Return the messages of each node of a column in each of `_STATES`, the worst state first."""
     sizes: dict[_Node, list[float]] = defaultdict(lambda: [0.0] * len(_STATES))
     for stream in streams:
         severity = _STATES.index(stream.nodes.host.state)
         # A host that a change relieves is as interesting as one that it loads.
         sizes[stream.nodes[column]][severity] += stream.amount + stream.before
     return sizes
-
-
-def _worst_and_busiest_first(sizes: Mapping[_Node, list[float]]) -> list[_Node]:
-    """Rank nodes by their messages in the worst state, then in the next worst, and so on.
-
-    `sizes` has each node's messages in each state, the worst first.
-    """
-
-    def rank(node: _Node) -> tuple[list[float], _Node]:
-        return [-round(size, _DIGITS) for size in sizes[node]], node
-
-    return sorted(sizes, key=rank)
 
 
 def _with_few_troubled_first(ranked: Sequence[_Node], most: int) -> list[_Node]:
@@ -559,10 +540,8 @@ def _assign_groups(
     apart by cluster, if theirs is among the busiest few. `sizes` has each node's messages by state.
     """
     clusters = {node: "" if node.is_troubled else cluster_of(node) for node in nodes}
-    messages: dict[str, float] = defaultdict(float)
-    for node, cluster in clusters.items():
-        if cluster:
-            messages[cluster] += sum(sizes[node])
+    messages = sum_by((cluster, sum(sizes[node])) for node, cluster in clusters.items())
+    messages.pop("", None)
     busiest = sorted(messages, key=lambda cluster: -messages[cluster])[:_MAX_CLUSTERS]
 
     groups = {}
@@ -579,7 +558,7 @@ def _count_named(ranked: Sequence[_Node], group_of: Mapping[_Node, _Node], max_n
     a line too.
     """
     count = max_nodes
-    while count > 0 and count + _count_groups(group_of, ranked[count:]) > max_nodes:
+    while count > 0 and count + len({group_of[node] for node in ranked[count:]}) > max_nodes:
         count -= 1
     return count
 
@@ -597,11 +576,6 @@ def _merged_into_groups(
         group = group_of[node]
         drawn_as[node] = group if group_sizes[group] > 1 else node
     return drawn_as
-
-
-def _count_groups(groups: Mapping[_Node, _Node], nodes: Iterable[_Node]) -> int:
-    """Count the distinct groups that some diagram nodes would be merged into."""
-    return len({groups[node] for node in nodes})
 
 
 @dataclass(slots=True)
@@ -670,7 +644,6 @@ def _choices_among_instances(name: str, flows: Weighted) -> tuple[dict[Put, Hop]
 
 
 def _chooses_instance(hop: Hop, name: str) -> bool:
-    """Return whether a hop runs the workload algorithm to pick an instance of the queue `name`."""
     is_to_queue = hop.plan[c.KIND] == PlanKind.QUEUE and hop.plan[c.RESOLVED_OBJECT] == name
     # For a message that arrives over a cluster channel and stays there, its sender has chosen.
     stays_after_arrival = hop.place.via == Via.CLUSTER and all(
@@ -680,7 +653,6 @@ def _chooses_instance(hop: Hop, name: str) -> bool:
 
 
 def _add_routes(instances: Mapping[str, _Instance], hop: Hop, messages: float) -> None:
-    """Divide a hop's messages among the instances that it chooses, and note their channels."""
     for route in hop.routes:
         instance = instances[route[c.DEST_QMGR]]
         instance.messages += messages * (route[EXPECTED_SHARE] or 0.0)
@@ -689,7 +661,6 @@ def _add_routes(instances: Mapping[str, _Instance], hop: Hop, messages: float) -
 
 
 def _add_eliminations(instances: Mapping[str, _Instance], hop: Hop, algorithm: Algorithm) -> None:
-    """Note the rules that eliminate each instance to which a hop has no route."""
     sender = hop.place.qmgr
     chosen = {route[c.DEST_QMGR] for route in hop.routes}
     reasons = elimination_reasons(hop.candidates, sender, hop.place.via, algorithm)

@@ -149,7 +149,6 @@ class RoutedEndings:
 
 
 def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
-    """Count a lake's routed messages by how they end."""
     period = covered_period(lake)
     zone = lake_zone(lake)
     if not (period.first_put and period.last_put):

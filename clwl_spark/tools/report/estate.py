@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import cached_property
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -18,7 +19,7 @@ from clwl_spark.routing.paths.changes.operations import SENDING, channel_ends
 from clwl_spark.routing.paths.channels import sender_crossing
 from clwl_spark.routing.paths.findings import Finding, Impact
 from clwl_spark.routing.paths.network import Network, cached_per_network
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, without_nulls
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, FILLED_DEFAULTS
@@ -56,7 +57,6 @@ class Document:
     """A dataclass whose fields are its JSON keys."""
 
     def to_json(self) -> Row:
-        """Return the fields as a JSON document."""
         return asdict(self)  # type: ignore[call-overload, no-any-return]
 
 
@@ -90,18 +90,14 @@ class Inventory:
         """
         rows = self.table(table) if where is None else self.table(table).filter(where)
         defaults = FILLED_DEFAULTS.get(table.name, {})
-        filled = []
-        for row in _best_view_of_each_object(table, rows.to_pylist()):
-            stated = {column: value for column, value in row.items() if value is not None}
-            filled.append(defaults | stated)
-        return filled
+        best = _best_view_of_each_object(table, rows.to_pylist())
+        return [defaults | without_nulls(row) for row in best]
 
     @cached_property
     def receivers(self) -> dict[str, list[Row]]:
         """The CLUSRCVRs of every queue manager; the list is empty if it is in no cluster."""
         by_qmgr: dict[str, list[Row]] = {row[c.QMGR]: [] for row in self.rows(QUEUE_MANAGERS)}
-        for row in self.rows(CLUSTER_CHANNELS):
-            by_qmgr.setdefault(row[c.QMGR], []).append(row)
+        by_qmgr |= group_by(self.rows(CLUSTER_CHANNELS), itemgetter(c.QMGR))
         return dict(sorted(by_qmgr.items()))
 
     @cached_property
@@ -219,7 +215,6 @@ def _rated_by_findings(channels: Iterable[Row], findings: Sequence[Finding]) -> 
 def _members_by_group(
     objects: Inventory, group_of: Mapping[str, _Group], states: Mapping[str, str]
 ) -> dict[_Group, list[Row]]:
-    """Return the JSON rows of each group's queue managers, with their state and repository role."""
     # A cluster gets a group even if all its members are gateways.
     members: dict[_Group, list[Row]] = {
         _Group("cluster", (cluster,)): [] for cluster in objects.members
@@ -234,7 +229,6 @@ def _members_by_group(
 
 
 def _group_row(objects: Inventory, group: _Group, members: Sequence[Row]) -> Row:
-    """Return the JSON for one box of the map, with its worst members first."""
     size = len(members)
     if group.kind == "cluster":  # Its size includes its gateways, which are in other groups.
         size = len(objects.members[group.clusters[0]])
@@ -248,7 +242,6 @@ def _group_row(objects: Inventory, group: _Group, members: Sequence[Row]) -> Row
 
 
 def _group_id(group: _Group) -> str:
-    """Return the map's ID for a group of queue managers, such as "gateway:A,B"."""
     return f"{group.kind}:{','.join(group.clusters)}"
 
 
@@ -277,7 +270,6 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
 def _clusters_at_other_ends(
     senders: Iterable[Row], clusters: defaultdict[str, set[str]]
 ) -> defaultdict[str, set[str]]:
-    """Return, for both ends of each sender channel, the clusters that the other end is in."""
     reached: defaultdict[str, set[str]] = defaultdict(set)
     for sender in senders:
         qmgr = sender[c.QMGR]
@@ -291,7 +283,6 @@ def _clusters_at_other_ends(
 def _worst_state_by_qmgr(
     network: Network, qmgrs: Collection[str], findings: Sequence[Finding], channels: Sequence[Row]
 ) -> dict[str, str]:
-    """Return each queue manager's worst health state, given the findings and its channels."""
     # A queue manager whose channel status was not ingested is at best unknown.
     states = {qmgr: "ok" if network.has_status(qmgr) else "unknown" for qmgr in qmgrs}
     # A mark is a queue manager and a state. A channel that is down marks its sender, and each queue
@@ -343,7 +334,6 @@ def _group_links(group_of: Mapping[str, _Group], channels: Iterable[Row]) -> lis
 
 
 def _link_row(groups: frozenset[_Group], channels: Sequence[Row]) -> Row:
-    """Return the JSON of a link between two groups, or within one, with its worst state."""
     # SENDING has the types of the point-to-point senders, SDR and SVR.
     return {
         "from": _group_id(min(groups)),
@@ -416,7 +406,6 @@ def _sender_row(network: Network, qmgr: str, name: str, kind: str, xmitq: str) -
 
 
 def cluster_sender_row(row: Row) -> Row:
-    """Convert a CLUSSDR's status to a dict for the overview diagram, with backlog and health."""
     state = "warn" if STATUS_TIERS.get(row[c.STATUS], 1) > 1 else "ok"
     cells = {
         column: row.get(column) for column in (c.QMGR, c.CHANNEL, c.CHLTYPE, c.STATUS, c.BACKLOG)

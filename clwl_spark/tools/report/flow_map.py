@@ -78,7 +78,6 @@ class FlowMap:
         return cls(build_flow_map(paths, flows, before, max_nodes) | facts)
 
     def to_json(self) -> Row:
-        """Return the sender-queue-host diagram as the JSON that /api/flows serves."""
         return self.document
 
 

@@ -21,7 +21,7 @@ from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES, read_account
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding, Impact, put_names
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, sum_by, without_keys
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
@@ -30,7 +30,7 @@ from clwl_spark.tools.diagnose.estate import diagnose_snapshot
 from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.report.causes import ListedCause, Present, list_causes
 from clwl_spark.tools.report.diagrams import Stream, map_streams
-from clwl_spark.tools.report.endings import PutNames, RoutedEndings, RoutedFlow, read_endings
+from clwl_spark.tools.report.endings import RoutedEndings, RoutedFlow, read_endings
 from clwl_spark.tools.report.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.tools.report.repairs import Status
 from clwl_spark.tools.report.timeline import timeline_json
@@ -108,7 +108,6 @@ class History:
         ]
 
     def _describe_arrivals(self) -> str:
-        """Return a sentence on how many of the period's messages arrived, wait or failed."""
         counts = self.routed.counts
         arrived = format_amount(counts.progress["arrived"])
         total = format_amount(self.messages)
@@ -187,7 +186,6 @@ class History:
         return FlowMap(drawn | facts | {"not_followed": 0, "has_before": False})
 
     def cause(self, cause_id: str) -> ListedCause:
-        """Return the cause with an ID, or raise `UsageError`."""
         for cause in self.causes:
             if cause.id == cause_id:
                 return cause
@@ -195,9 +193,7 @@ class History:
 
     def busiest_puts(self) -> list[Row]:
         """Return the senders and names with the most messages. Each subscriber's copy counts."""
-        sums: dict[PutNames, float] = defaultdict(float)
-        for flow in self.routed.flows:
-            sums[flow.names] += flow.messages
+        sums = sum_by((flow.names, float(flow.messages)) for flow in self.routed.flows)
         busiest = sorted(sums, key=lambda names: (-sums[names], names))[:_LISTED_PUTS]
         return [
             dict(zip(_PUT_KEYS, names, strict=True), messages=round(sums[names], 6))
@@ -205,7 +201,6 @@ class History:
         ]
 
     def to_json(self) -> Row:
-        """Return the totals, the timeline, and the causes with their status."""
         present = self.present
         return {
             "messages": self.messages,
@@ -229,14 +224,12 @@ def _estimated_map(present: Present, cause: ListedCause | None, max_nodes: int) 
 
 
 def _describe_statuses(faults: Sequence[ListedCause]) -> str:
-    """Say which faults are broken, which are not proven repaired, and which are repaired."""
-    clauses = []
-    for status, words in _STATUS_WORDS.items():
-        causes = [fault for fault in faults if fault.standing.status == status]
-        if causes:
-            subject = _subject(causes, is_named=status != Status.REPAIRED)
-            clauses.append(f"{subject} {words}")
-    return ", and ".join(clauses)
+    by_status = group_by(faults, lambda fault: fault.standing.status)
+    return ", and ".join(
+        f"{_subject(by_status[status], is_named=status != Status.REPAIRED)} {words}"
+        for status, words in _STATUS_WORDS.items()
+        if status in by_status
+    )
 
 
 def _subject(causes: Sequence[ListedCause], *, is_named: bool) -> str:
@@ -326,9 +319,7 @@ def _accepted_flows(inquiry: Inquiry) -> _AcceptedFlows:
     causes_not_accepted = {
         count.ending.stored_cause for count in inquiry.failures if count not in accepted
     }
-    return {
-        cause: names for cause, names in puts_by_cause.items() if cause not in causes_not_accepted
-    }
+    return without_keys(puts_by_cause, causes_not_accepted)
 
 
 def _marked(

@@ -89,7 +89,6 @@ def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
 
 
 def _objects_of_flow_hop(flow_hop: FlowHop) -> Iterator[tuple[str, str]]:
-    """Yield (kind, name) of what one hop resolves, and of the links by which messages leave it."""
     put = flow_hop.hop.place
     plan = flow_hop.hop.plan
     resolved = (*(plan[c.RESOLUTION_PATH] or ()), plan[c.RESOLVED_OBJECT])

@@ -63,7 +63,6 @@ def _surprise(kind: SurpriseKind, about: str, messages: int, text: str, ask: str
 
 
 def surprise_json(finding: Finding) -> dict[str, Any]:
-    """Convert a finding of the HTML report, such as a failed put or idle channel, to JSON."""
     return {
         "kind": finding.kind,
         "about": finding.object,
@@ -89,8 +88,6 @@ def route_findings(data: ReportData) -> list[Finding]:
 
 
 def _all_findings(data: ReportData) -> Iterator[Finding]:
-    """Yield report findings for failed, rejected or late puts, odd shares and unused channels."""
-
     def of_record(describe: Callable[[_Found], Finding], record: _Found) -> Finding:
         finding = describe(_without_default_snapshot(record, data.head.newest))
         return _with_via_option(finding, record, data)
@@ -134,7 +131,6 @@ def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
 
 
 def _failed_puts_finding(failure: FailedPuts) -> Finding:
-    """Build the finding that some or all puts to an object failed with a reason code."""
     name = object_at_qmgr(failure.object_name, failure.object_qmgr)
     # `asked` counts all puts to the object on this sender, including the successful ones.
     if failure.asked == 1:
@@ -153,7 +149,7 @@ def _failed_puts_finding(failure: FailedPuts) -> Finding:
     )
 
 
-_REJECTED: Final = {
+_REJECTED: Final[Mapping[str, str]] = {
     RejectError.NO_QMGR: "qmgr is missing",
     RejectError.NO_PUT_SEQ: "put_seq is missing",
     RejectError.NO_PUT_TIME: "put_time is missing",
@@ -177,15 +173,13 @@ _REJECTED: Final = {
 
 
 def why_rejected(error: str) -> str:
-    """Return why routing rejects a message with this error code; "" for an unknown code."""
-    return _REJECTED[RejectError(error)] if error in list(RejectError) else ""
+    return _REJECTED.get(error, "")
 
 
 def _rejected_messages_finding(error: str, messages: int) -> Finding:
-    """Build the finding that messages were rejected with an error code."""
     why = why_rejected(error)
-    verb = "was" if messages == 1 else "were"
-    sentence = f"{counted(messages, 'message')} {verb} rejected with {display_name(error)}"
+    subject = counted(messages, "message was", "messages were")
+    sentence = f"{subject} rejected with {display_name(error)}"
     return _surprise(
         SurpriseKind.REJECTED,
         display_name(error),
@@ -195,7 +189,6 @@ def _rejected_messages_finding(error: str, messages: int) -> Finding:
 
 
 def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
-    """Return a report finding that a sender's messages were routed out of their put order."""
     return _surprise(
         SurpriseKind.LATE,
         display_name(qmgr),
@@ -207,7 +200,6 @@ def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
 
 
 def _deviation_finding(deviation: Deviation) -> Finding:
-    """Build the finding that a host's share differs from the expected one."""
     name = display_name(deviation.object_name)
     return _surprise(
         SurpriseKind.DEVIATES,
@@ -223,7 +215,6 @@ def _deviation_finding(deviation: Deviation) -> Finding:
 
 
 def _moved_finding(change: ChoiceChange) -> Finding:
-    """Build the finding that a changed definition or status sent messages to other hosts."""
     command = f"clwl diff {quote(change.previous_id)} {quote(change.snapshot_id)}"
     return _surprise(
         SurpriseKind.MOVED,
@@ -235,21 +226,15 @@ def _moved_finding(change: ChoiceChange) -> Finding:
 
 
 def _channel_down_finding(usage: ChannelFinding) -> Finding:
-    """Build the finding that messages had to wait for a channel that was down."""
-    channel = display_name(usage.channel)
-    return _surprise(
+    return _channel_finding(
         SurpriseKind.HELD,
-        channel,
-        usage.messages,
+        usage,
         f"{counted(usage.messages, 'message')} put on {display_name(usage.qmgr)} had to wait for "
-        f"{channel}, which was not sending. Most were put to "
-        f"{_request_text(usage)}.",
-        _explain_command(usage, usage.object_qmgr, usage.snapshot_id),
+        f"{display_name(usage.channel)}, which was not sending.",
     )
 
 
 def _avoided_channel_finding(usage: ChannelFinding) -> Finding:
-    """Build the finding that a status, suspension or PUT(DISABLED) kept puts off a channel."""
     channel = display_name(usage.channel)
     dest = display_name(usage.dest_qmgr)
     status = display_name(usage.status)
@@ -259,32 +244,28 @@ def _avoided_channel_finding(usage: ChannelFinding) -> Finding:
     }
     worse_status = f"it is {status} and another channel has a better status (rule {usage.rule})"
     because = reasons.get(usage.rule or 0, worse_status)
-    return _surprise(
+    return _channel_finding(
         SurpriseKind.AVOIDED,
-        channel,
-        usage.messages,
+        usage,
         f"{counted(usage.messages, 'message')} put on {display_name(usage.qmgr)} could not use "
-        f"{channel} to {dest} because {because}. Most were put to {_request_text(usage)}.",
-        _explain_command(usage, usage.object_qmgr, usage.snapshot_id),
+        f"{channel} to {dest} because {because}.",
     )
 
 
 def _idle_channel_finding(usage: ChannelFinding) -> Finding:
-    """Build the finding that a channel carried nothing, although it was a valid route."""
-    return _surprise(
+    return _channel_finding(
         SurpriseKind.IDLE,
-        display_name(usage.channel),
-        usage.messages,
+        usage,
         f"{display_name(usage.channel)} to {display_name(usage.dest_qmgr)} got no puts from "
         f"{display_name(usage.qmgr)}, although it was a valid route for "
-        f"{counted(usage.messages, 'message')}. Most were put to {_request_text(usage)}.",
-        _explain_command(usage, usage.object_qmgr, usage.snapshot_id),
+        f"{counted(usage.messages, 'message')}.",
     )
 
 
-def _request_text(usage: ChannelFinding) -> str:
-    """Return the queue that a report's finding on a channel concerns, as "OBJECT at QMGR"."""
-    return object_at_qmgr(usage.object_name, usage.object_qmgr)
+def _channel_finding(kind: SurpriseKind, usage: ChannelFinding, sentence: str) -> Finding:
+    text = f"{sentence} Most were put to {object_at_qmgr(usage.object_name, usage.object_qmgr)}."
+    ask = _explain_command(usage, usage.object_qmgr, usage.snapshot_id)
+    return _surprise(kind, display_name(usage.channel), usage.messages, text, ask)
 
 
 def _explain_command(
@@ -407,7 +388,6 @@ def route_document(data: ReportData, surprises: Sequence[Finding], warning: str)
 
 
 def _rule_funnel_rows(data: ReportData) -> list[Row]:
-    """Return how many candidate destinations each workload rule eliminates, and how many remain."""
     remaining = data.funnel.candidates
     rows = [{"rule": "all candidates", "eliminated": None, "remaining": remaining}]
     # ORDER has the rules in the order in which they apply. The workload exit is shown without a
@@ -424,7 +404,6 @@ def _rule_funnel_rows(data: ReportData) -> list[Row]:
 
 
 def conformity_section(data: ReportData) -> str:
-    """Return the report's HTML that compares predicted and observed routes; "" without any."""
     if not data.conformity:
         return ""
     lead = escape(printable(verdict_summary(data.conformity)))

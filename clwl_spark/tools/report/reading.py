@@ -21,11 +21,11 @@ from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick, without_keys
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.spark.frames import greatest_by
+from clwl_spark.spark.frames import collect_dicts, greatest_by
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import (
     OBSERVED_ROUTES,
@@ -86,7 +86,6 @@ def snapshots_used(lake: TableSource, aggregate: OutcomeSums) -> tuple[SnapshotU
 
 
 def outcome_counts(aggregate: OutcomeSums) -> tuple[int, int]:
-    """Return the number of routing outcomes, and how many have a nonzero reason code."""
     failing = F.when(F.col(c.REASON) != 0, F.col(COUNT)).otherwise(0)
     ((outcomes, failed),) = aggregate.rows.agg(
         F.sum(COUNT).alias(COUNT), F.sum(failing).alias("failed")
@@ -98,9 +97,7 @@ def busiest_puts(aggregate: OutcomeSums, limit: int) -> tuple[dict[str, Any], ..
     """Return the sender and target pairs with the most routed messages, with their counts."""
     put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
     puts = aggregate.rows.groupBy(*put).agg(F.sum(COUNT).alias("messages"))
-    return tuple(
-        row.asDict() for row in puts.orderBy(F.desc("messages"), *put).limit(limit).collect()
-    )
+    return tuple(collect_dicts(puts.orderBy(F.desc("messages"), *put).limit(limit)))
 
 
 def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Failures:
@@ -140,7 +137,6 @@ def _failed_puts(aggregate: OutcomeSums) -> tuple[FailedPuts, ...]:
 
 
 def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
-    """Count the rejected messages by error, largest first."""
     errors = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
     counts = (
         lake.read_or_empty(REJECTED_MESSAGES.name)
@@ -151,7 +147,6 @@ def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
 
 
 def _count_out_of_order(aggregate: OutcomeSums) -> dict[str, int]:
-    """Count the messages that arrived out of order by sender, largest first."""
     late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
     counts = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
     top = counts.orderBy(F.desc(OUT_OF_ORDER), c.QMGR).limit(TOP_SENDERS)
@@ -194,7 +189,7 @@ def read_report(
         lambda: _count_fields(lake, aggregate),
         lambda: _plan_fields(planned, aggregate),
         lambda: _share_fields(aggregate),
-        lambda: {"conformity": _compare_with_observed(lake, options)},
+        lambda: {"conformity": _compare_with_observed(lake, rule_set)},
     ]
     sections = run_parallel(lake.spark, lambda part: part(), parts)
     fields = {name: value for part in sections for name, value in part.items()}
@@ -208,9 +203,9 @@ def read_report(
         first=aggregate.first,
         last=aggregate.last,
         messages=fields["routed"] + fields["rejected"],
-        **{name: fields[name] for name in _HEAD_FIELDS},
+        **pick(fields, _HEAD_FIELDS),
     )
-    content = {name: fields[name] for name in fields if name not in (*_HEAD_FIELDS, "routed")}
+    content = without_keys(fields, (*_HEAD_FIELDS, "routed"))
     received = _received_puts(planned, aggregate, fields)
     return ReportData(head, **content, moves=tuple(moves[:TOP_FINDINGS]), received=received)
 
@@ -232,17 +227,14 @@ def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
 
 
 def latest_snapshot(lake: Lake) -> str:
-    """Return the name of the latest valid snapshot, or an empty string."""
     valid = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
     # `chosen(None)` is the snapshot that commands use by default.
     return snapshot_catalog(lake).chosen(None) if valid else ""
 
 
-def _compare_with_observed(lake: Lake, options: RouteOptions) -> Conformity | None:
-    """Compare predictions with the lake's observed routes; None if it has none."""
+def _compare_with_observed(lake: Lake, rule_set: RuleSet) -> Conformity | None:
     if lake.read_or_empty(OBSERVED_ROUTES.name).isEmpty():
         return None
-    rule_set = RuleSet(lake_semantics(lake), load_exit(options.exit_function))
     return conform(lake, ALL_RECORDS, EXPLAINED_DISAGREEMENTS, rule_set)
 
 
@@ -308,7 +300,6 @@ def _received_puts(
 
 
 def _share_fields(aggregate: OutcomeSums) -> Row:
-    """Return the report's fields that compare each host's share with the expected one."""
     all_shares = period_shares(aggregate.counts.lake)
     hosts = sum_host_shares(all_shares, aggregate)
     busiest, pairs, messages = busiest_objects(hosts)

@@ -106,7 +106,6 @@ def check_repair(
 
 
 def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -> bool:
-    """Return whether any of the retried puts still ends with this cause."""
     faults = {ending for flow in retried for ending in flow.endings if ending.cause}
     # Of a put that was not followed, the lake knows only that its own queue manager refused it.
     if cause.kind == "NOT_FOLLOWED":
@@ -119,7 +118,6 @@ def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -
 
 
 def _is_misnamed_by_application(failed: Sequence[RoutedFlow]) -> bool:
-    """Return whether all the puts failed on an unknown name that the application itself used."""
     name = failed[0].cause.object
     return all(
         flow.reason in _UNKNOWN_NAMES and name in (flow.put.object_name, flow.put.object_qmgr)
@@ -264,7 +262,6 @@ def _xmitq_of(network: Network, status: Row) -> str:
 
 
 def _cluster_xmitq_settings(network: Network, qmgr: str) -> TransmissionQueues:
-    """Return a queue manager's DEFCLXQ, and its transmission queues that have a CLCHNAME."""
     claims = [
         (queue[c.QUEUE], queue[c.CLCHNAME])
         for queue in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr])

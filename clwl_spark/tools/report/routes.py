@@ -125,7 +125,6 @@ def rule_funnel(traffic: PlanTraffic) -> Funnel:
 
 
 def idle_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
-    """Return the channels that were valid routes for messages but carried none."""
     # `route_for` is the number of messages for which the channel was a route.
     idle = (F.col(_CARRIED) == 0) & (F.col(_ROUTE_FOR) > 0)
     return _top_channel_findings(
@@ -134,7 +133,6 @@ def idle_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
 
 
 def avoided_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
-    """Return the channels that messages avoided because of a channel's or destination's state."""
     avoided = F.col(_AVOIDED) > 0
     return _top_channel_findings(
         traffic.channels.where(avoided), _AVOIDED, _AVOIDED_OBJECT, F.col(_AVOIDED_RULE)
@@ -384,5 +382,4 @@ def _from_busiest_object(messages: str, value: Column) -> Column:
 
 
 def _sum_where(condition: Column, messages: Column) -> Column:
-    """Return a Spark aggregate that sums `messages` over the rows where the condition holds."""
     return F.sum(F.when(condition, messages).otherwise(0.0))

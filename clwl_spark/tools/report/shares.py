@@ -83,7 +83,6 @@ def busiest_objects(hosts: DataFrame) -> tuple[tuple[ObjectShares, ...], int, in
 
 
 def find_deviations(hosts: DataFrame) -> tuple[Deviation, ...]:
-    """Return the pairs whose hosts' shares are far from the expected ones."""
     excess = F.round(F.col("messages") - F.col("expected"), 6)
     # A gain wins a tie with the loss that it causes.
     worst = greatest_by(F.struct("host", "messages", "expected", c.REASON), F.abs(excess), excess)

@@ -8,7 +8,7 @@ from itertools import groupby
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables.days import round_down
-from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import SECOND, format_micros
 from clwl_spark.tools.report.causes import ListedCause
 from clwl_spark.tools.report.endings import Bar, RoutedEndings
 
@@ -31,7 +31,7 @@ def timeline_json(
         "time_zone": str(routed.zone),
         "bars": [
             {
-                "from": _time(start),
+                "from": format_micros(start, "seconds"),
                 "result": result,
                 "cause": cause,
                 "progress": progress,
@@ -71,11 +71,10 @@ def _marks(routed: RoutedEndings, snapshots: Sequence[SnapshotRef]) -> list[Row]
         marked, lambda snapshot: round_down(snapshot.valid_from, routed.width, routed.zone)
     ):
         *others, last = group
-        mark = {"snapshot_id": last.snapshot_id, "valid_from": _time(last.valid_from)}
+        mark = {
+            "snapshot_id": last.snapshot_id,
+            "valid_from": format_micros(last.valid_from, "seconds"),
+        }
         marks.append({**mark, "base": base, "count": len(others) + 1})
         base = last.snapshot_id
     return marks
-
-
-def _time(microseconds: int) -> str:
-    return format_timestamp(from_epoch_micros(microseconds), "seconds")

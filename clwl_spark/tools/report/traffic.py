@@ -44,7 +44,6 @@ class Traffic:
     failures: Failures = field(default_factory=Failures)
 
     def to_json(self) -> Row:
-        """Return the routed messages' totals, busiest puts and failures as JSON."""
         return {
             "outcomes": self.outcomes,
             "failed": self.failed,
@@ -121,7 +120,6 @@ class WholePaths:
         }
 
     def to_json(self) -> Row:
-        """Return the routed messages' counts, final results, problems and verdict as JSON."""
         by_cause = []
         # A root cause's row is its first ending, with the messages and queue managers of all.
         for problems in self._ranked.by_cause:
@@ -156,15 +154,12 @@ def period_history(context: Context) -> History:
 
 
 def _aggregate_outcomes(lake: Lake) -> Traffic:
-    """Count routed messages by put and failure; empty if nothing is routed."""
-    empty = Traffic()
     if not lake.exists(OUTCOMES.name):
-        return empty
+        return Traffic()
     try:
-        choices = sum_choices(lake)
+        aggregate = sum_choices(lake).first_hops
     except NothingRoutedError:
-        return empty
-    aggregate = choices.first_hops
+        return Traffic()
     outcomes, failed = outcome_counts(aggregate)
     return Traffic(
         outcomes,

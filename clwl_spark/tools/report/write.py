@@ -16,7 +16,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.findings import Finding
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables import SNAPSHOTS
@@ -39,7 +39,7 @@ from clwl_spark.tools.what_if.grid_chart import report_grid
 
 _MAX_CAUSES: Final = 20
 """The causes that have their own map in the file, and are listed without JavaScript."""
-_HEADINGS: Final = {
+_HEADINGS: Final[dict[str, str]] = {
     Status.BROKEN: "Broken now:",
     Status.UNPROVEN: "Not proven repaired:",
     Status.REPAIRED: "Repaired:",
@@ -63,7 +63,6 @@ class ReportResult:
         return self.traffic.diagnosis.causes if self.traffic.diagnosis else []
 
     def to_json(self) -> Row:
-        """Return the report's path, verdict, causes and findings, for `clwl report --json`."""
         conformity = self.data.conformity
         counts = ("seen", "compared", "agree")
         return {
@@ -145,7 +144,6 @@ def _skipped_snapshots_warning(context: Context) -> str:
 def _paragraphs_without_scripts(
     data: ReportData, history: History, traffic: WholePaths, warning: str
 ) -> list[str]:
-    """Return the report's text for a browser in which scripts do not run."""
     paragraphs = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
     paragraphs += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
     paragraphs += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
@@ -169,10 +167,9 @@ def _maps(context: Context, history: History) -> dict[str, Row]:
 
 def cause_lines(history: History, most: int) -> Iterator[str]:
     """Yield the causes as text, with a heading and at most `most` causes for each status."""
-    for status, heading in _HEADINGS.items():
-        causes = [cause for cause in history.causes if cause.group == status]
-        if causes:
-            yield heading
+    # The causes are in the order of their groups.
+    for status, causes in group_by(history.causes, lambda cause: cause.group).items():
+        yield _HEADINGS[status]
         for number, cause in enumerate(causes[:most], 1):
             yield f"  {number}. {_cause_text(cause)}"
         if causes[most:]:
@@ -180,7 +177,6 @@ def cause_lines(history: History, most: int) -> Iterator[str]:
 
 
 def _cause_text(cause: ListedCause) -> str:
-    """Describe a cause, with its fix if it is broken, or why its repair is not proven."""
     # A cause without flows was found in the latest snapshot, but no routed message met it.
     size = f" ({counted(round(cause.messages), 'message')})" if cause.flows else ""
     advice_by_status = {Status.BROKEN: cause.finding.fix, Status.UNPROVEN: cause.standing.why}
@@ -189,7 +185,6 @@ def _cause_text(cause: ListedCause) -> str:
 
 
 def totals_text(data: ReportData) -> str:
-    """Return sentences on how many messages were routed, how they ended, and the rejects."""
     head = data.head
     dispositions = data.endings.counts
     text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."

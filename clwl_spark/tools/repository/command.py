@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.cli.base.options import Options, TextParts, flag
-from clwl_spark.cli.base.runner import Common, execute, open_screen
+from clwl_spark.cli.base.runner import Common, execute, open_screen, print_result
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
 
@@ -88,7 +88,6 @@ class RepositorySimulation:
     knowledge: Sequence[Knowledge]
 
     def to_json(self) -> dict[str, Any]:
-        """Return what each simulated cluster repository knows, for `--events --json`."""
         from clwl_spark.tools.repository.knowledge import scenario_json
 
         return scenario_json(self.cluster, self.knowledge)
@@ -103,7 +102,6 @@ class RefreshCosts:
     refresh: Sequence[dict[str, Any]]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the messages that REFRESH CLUSTER sends by cluster size, for `--json`."""
         return {"full": self.full, "queues": self.queues, "refresh": list(self.refresh)}
 
 
@@ -118,7 +116,6 @@ def run(context: Context, options: RepositoryOptions) -> RepositoryView:
 
 
 def show(context: Context, options: RepositoryOptions, view: RepositoryView) -> TextParts:
-    """Yield terminal text on the cluster objects a queue manager sees, misses or has outdated."""
     from clwl_spark.tools.repository.screen import render_repository_view
     from clwl_spark.tools.repository.view import NAME
 
@@ -169,7 +166,6 @@ def simulate_events(
 
 
 def estimate_refresh(sizes: Sequence[int], full: int, queues: int) -> RefreshCosts:
-    """Count the messages that REFRESH CLUSTER causes in clusters of each size."""
     from clwl_spark.tools.repository.refresh_cost import refresh_cost_table
 
     return RefreshCosts(full, queues, refresh_cost_table(list(sizes), full, queues))
@@ -200,20 +196,17 @@ def main(common: Common, options: RepositoryOptions) -> int:
     if options.refresh_cost is not None:
         screen = open_screen(common, options)
         costs = estimate_refresh(_parse_sizes(options.refresh_cost), options.full, options.queues)
-        screen.document(costs.to_json())
-        screen.show(render_refresh_costs(costs.refresh, costs.full, costs.queues))
+        print_result(screen, costs, [render_refresh_costs(costs.refresh, costs.full, costs.queues)])
         return 0
     if options.events is not None:
         screen, at = open_screen(common, options), _duration_or_timestamp(options.at)
         result = simulate_events(options.events, options.qmgr, at, options.object_name)
-        screen.document(result.to_json())
-        screen.show(render_simulation(result.cluster, result.knowledge))
+        print_result(screen, result, [render_simulation(result.cluster, result.knowledge)])
         return 0
     return execute(common, options, run, show)
 
 
 def _parse_sizes(text: str) -> list[int]:
-    """Parse the comma-separated cluster sizes of --refresh-cost, or raise `UsageError`."""
     try:
         return [int(size) for size in text.split(",")]
     except ValueError as error:

@@ -8,11 +8,12 @@ Source: Hughson's deck, "WMQ Cluster Architecture", "Implementation recommendati
 and "Cluster Topic Hosts" (overdue updates).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from clwl_spark.mq.text.plurals import plural
 from clwl_spark.rows import Row
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.repository.model import (
@@ -49,14 +50,12 @@ def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer
 
 
 def _no_view_text(names: list[str]) -> str:
-    """Return advice to ingest the missing DISPLAY output of these full repositories."""
     if len(names) == 1:
         return f"the lake has no view from {names[0]}: ingest its DISPLAY output"
     return f"the lake has no views from {_join_names(names)}: ingest their DISPLAY output"
 
 
 def _join_names(names: list[str]) -> str:
-    """Join all the names as `A, B and C`."""
     return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))
 
 
@@ -72,13 +71,11 @@ def _overdue_message_id(node: Node, record: CacheRecord) -> str:
 
 
 def _have_it(names: list[str]) -> str:
-    """Return the clause `A has it` or `A and B have it`."""
-    return f"{_join_names(names)} {'has' if len(names) == 1 else 'have'} it"
+    return f"{_join_names(names)} {plural(len(names), 'has', 'have')} it"
 
 
 def _lack_it(names: list[str]) -> str:
-    """Return the clause `A does not have it` or `A and B do not have it`."""
-    return f"{_join_names(names)} {'does' if len(names) == 1 else 'do'} not have it"
+    return f"{_join_names(names)} {plural(len(names), 'does', 'do')} not have it"
 
 
 def _overdue_row(cluster: Cluster, node: Node, record: CacheRecord) -> dict[str, Any] | None:
@@ -126,11 +123,13 @@ def inspect_repository(cluster: Cluster, name: str, object_name: str | None = No
     owner. Raises RepositoryError if there is no queue manager `name`.
     """
     node = cluster.node(name)
-    known = sorted(node.all_known(), key=lambda record: record.key)
-    unknown = _missing_records(cluster, node)
-    if object_name is not None:
-        known = [record for record in known if object_name in {record.key.name, record.qmgr}]
-        unknown = [record for record in unknown if object_name in {record.key.name, record.qmgr}]
+
+    def selected(records: Iterable[CacheRecord]) -> list[CacheRecord]:
+        named = (x for x in records if object_name in {None, x.key.name, x.qmgr})
+        return sorted(named, key=lambda record: record.key)
+
+    known = selected(node.all_known())
+    unknown = selected(_missing_records(cluster, node))
     stale = (_stale_row(cluster, record) for record in known)
     overdue = (_overdue_row(cluster, node, record) for record in known)
     return Knowledge(
@@ -145,7 +144,6 @@ def inspect_repository(cluster: Cluster, name: str, object_name: str | None = No
 
 
 def scenario_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
-    """Return the output of `clwl repository --events --json`."""
     return {
         "cluster": cluster.name,
         "at": format_timestamp(cluster.now, "seconds"),
@@ -164,16 +162,13 @@ def scenario_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
     }
 
 
-def _missing_records(cluster: Cluster, node: Node) -> list[CacheRecord]:
-    """Return the objects that other queue managers define and this one has not cached."""
+def _missing_records(cluster: Cluster, node: Node) -> Iterable[CacheRecord]:
     others = (other for other in cluster.alive() if other is not node)
     records = (record for other in others for record in other.own.values())
-    unknown = (record for record in records if record.key not in node.cache)
-    return sorted(unknown, key=lambda record: record.key)
+    return (record for record in records if record.key not in node.cache)
 
 
 def _key_columns(record: CacheRecord) -> Row:
-    """Return the kind, name, qmgr and qmid that identify a cluster object in a repository."""
     return {
         "kind": record.key.kind.value,
         "name": record.key.name,
@@ -183,7 +178,6 @@ def _key_columns(record: CacheRecord) -> Row:
 
 
 def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
-    """Describe an object in a cluster repository: why it is there, since when, and its expiry."""
     is_own = record.key in node.own
     if is_own:
         _, since = cluster.changed[record.key][0]  # When its first version was created.
@@ -211,7 +205,6 @@ def _known_reason(node: Node, record: CacheRecord) -> KnownReason:
 
 
 def _missing_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
-    """Describe an object that the repository lacks: why, and which full repositories have it."""
     why, since = _missing_reason(cluster, node, record)
     repositories = cluster.full_repositories(but=node)
     path = {
@@ -230,7 +223,6 @@ def _missing_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
 def _missing_reason(
     cluster: Cluster, node: Node, record: CacheRecord
 ) -> tuple[UnknownReason, datetime | None]:
-    """Return why the repository lacks an object, and when it was dropped, if it ever had it."""
     why, since = node.forgotten.get(record.key, (None, None))
     # An owner's incarnation grows with each REFRESH CLUSTER. `removed` has the incarnation up to
     # which RESET CLUSTER has removed each owner.
@@ -251,7 +243,6 @@ def _missing_reason(
 
 
 def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
-    """Describe how a cached cluster object differs from its owner's definition, or return None."""
     owner = cluster.nodes[record.key.owner]
     current = owner.own.get(record.key)
     # The owner has left the cluster or was deleted, so nothing defines the object any more.

@@ -17,7 +17,7 @@ from typing import Annotated, Any, Final, NamedTuple, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
-from clwl_spark.errors import InputError, UsageError
+from clwl_spark.errors import InputError, UsageError, describe_invalid
 from clwl_spark.mq.text.small_files import read_toml
 from clwl_spark.settings import parse_duration, parse_timestamp
 
@@ -126,7 +126,6 @@ class CacheRecord:
         return self.incarnation, self.version, self.published
 
     def expires(self, periods: Periods) -> datetime:
-        """Return the time at which the record expires unless it is republished."""
         return self.published + periods.of(self.key.kind)
 
     def interest(self) -> Interest:
@@ -195,7 +194,6 @@ class Node:
         yield from self.cache.values()
 
     def knows_topics(self) -> bool:
-        """Return whether this queue manager defines or has cached any cluster topic."""
         return any(record.key.kind is RecordKind.TOPIC for record in self.all_known())
 
 
@@ -252,30 +250,33 @@ class Cluster:
         return [node for node in self.nodes.values() if node.ended is None]
 
     def node(self, name: str) -> Node:
-        """Return the existing queue manager with this name, or raise RepositoryError."""
-        node = next((member for member in self.alive() if member.name == name), None)
-        if node is None:
-            names = ", ".join(sorted(member.name for member in self.alive())) or "none yet"
+        members = {member.name: member for member in self.alive()}
+        if name not in members:
+            names = ", ".join(sorted(members)) or "none yet"
             raise RepositoryError(
                 f"no queue manager {name} in cluster {self.name} at the time of this event "
                 f"(members: {names}). In the --events file, correct the name or add an earlier "
                 "join event"
             )
-        return node
+        return members[name]
 
     def full_repositories(self, but: Node | None = None) -> list[Node]:
-        """Return the full repositories, except `but`, sorted by name."""
         repositories = [node for node in self.alive() if node.full and node is not but]
         return sorted(repositories, key=lambda node: (node.name, node.qmid))
 
 
 def send_message(
-    cluster: Cluster, kind: MessageKind, parties: tuple[Node, Node], body: object
+    cluster: Cluster,
+    kind: MessageKind,
+    parties: tuple[Node, Node],
+    body: object,
+    *,
+    pass_on: bool = False,
 ) -> None:
     """Count and queue a simulated message between two repositories, given as (sender, receiver)."""
     sender, to = parties
     cluster.sent[kind] += 1
-    cluster.wire.append(RepositoryMessage(kind, sender.qmid, to.qmid, body))
+    cluster.wire.append(RepositoryMessage(kind, sender.qmid, to.qmid, body, pass_on))
 
 
 def chosen_repositories(cluster: Cluster, node: Node) -> list[Node]:
@@ -385,7 +386,6 @@ class Event(BaseModel):
 
     @model_validator(mode="after")
     def _check_required_keys(self) -> Self:
-        """Check that the event has the keys that its action needs."""
         needs = {
             "qmgr": self.do is not EventKind.WAIT,
             "queue or topic": self.do in _OBJECT_EVENTS,
@@ -453,7 +453,6 @@ class Scenario(BaseModel):
 
 
 def read_scenario(path: Path) -> Scenario:
-    """Read the cluster events to simulate from a TOML file, or raise RepositoryError."""
     try:
         document, _ = read_toml(path)
     except UsageError as error:
@@ -466,10 +465,7 @@ def make_scenario(document: dict[str, Any], where: str) -> Scenario:
     try:
         scenario = Scenario.model_validate(document)
     except ValidationError as error:
-        first = error.errors()[0]
-        location = ".".join(str(part) for part in first["loc"])
-        message = str(first["msg"]).removeprefix("Value error, ")
-        raise RepositoryError(f"{where}: {location}: {message}") from error
+        raise RepositoryError(f"{where}: {describe_invalid(error.errors()[0])}") from error
     if scenario.start.tzinfo is None:
         return scenario.model_copy(update={"start": scenario.start.replace(tzinfo=UTC)})
     return scenario

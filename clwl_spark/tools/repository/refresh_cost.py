@@ -20,7 +20,7 @@ users of X in a cluster of queues, and with N in a publish/subscribe cluster. Re
 partial repository costs N times as much.
 """
 
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 from clwl_spark.errors import UsageError
@@ -78,8 +78,7 @@ class RefreshCost:
         return self.at_once + self.subscriptions + self.answers
 
     def to_json(self) -> dict[str, Any]:
-        parts = {name: getattr(self, name) for name in RefreshCost.__slots__}
-        return parts | {"at_once": self.at_once, "total": self.total}
+        return asdict(self) | {"at_once": self.at_once, "total": self.total}
 
 
 def estimate_refresh_cost(case: RefreshCase) -> RefreshCost:

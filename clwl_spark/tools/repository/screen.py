@@ -1,6 +1,6 @@
 """A queue manager's cluster repository, a simulation of it and refresh costs, for a terminal."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -9,10 +9,11 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.snapshots import attribute_text
-from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS, column_default
-from clwl_spark.rows import Row
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.repository.knowledge import Knowledge
@@ -29,22 +30,19 @@ _BOOLEANS: Final = {"true": True, "false": False}
 
 
 def render_repository_view(view: RepositoryView) -> RenderableType:
-    """Render the cluster objects that a queue manager sees, misses or has out of date."""
     roles = ", ".join(f"{role.lower()} in {name}" for name, role in view.repositories.items())
     headline = (
-        f"{view.qmgr} ({roles or 'in no cluster'}) sees {len(view.known)} objects at "
+        f"{view.qmgr} ({roles or 'in no cluster'}) sees {counted(len(view.known), 'object')} at "
         f"{format_timestamp(view.at, 'seconds')}"
     )
     parts: list[RenderableType] = [
         Text(headline, style="bold"),
         Text(_basis_text(view), style="dim"),
     ]
-    for headings, rows in (
-        ("kind, name, queue manager, cluster, seen as", map(_visible_row, view.known)),
-        ("not seen, name, queue manager, cluster, why", map(_missing_row, view.missing)),
-        ("out of date, name, queue manager, cluster, differs, since", map(_stale_row, view.stale)),
-    ):
-        parts += _table_with_overflow(headings, list(rows))
+    parts += _table("kind, name, queue manager, cluster, seen as", view.known, _visible_row)
+    parts += _table("not seen, name, queue manager, cluster, why", view.missing, _missing_row)
+    headings = "out of date, name, queue manager, cluster, differs, since"
+    parts += _table(headings, view.stale, _stale_row)
     parts += [Text(_refresh_cost_text(row), style="dim") for row in view.refresh]
     return Group(*parts)
 
@@ -73,28 +71,18 @@ def _refresh_cost_text(row: Row) -> str:
 
 
 def render_simulation(cluster: Cluster, views: Sequence[Knowledge]) -> RenderableType:
-    """Render what each queue manager's repository holds at the end of a simulation."""
     parts: list[RenderableType] = [
         Text(f"cluster {cluster.name} at {format_timestamp(cluster.now, 'seconds')}", style="bold")
     ]
     for knowledge in views:
         role = "full" if knowledge.full else "partial"
         parts.append(Text(f"{knowledge.qmgr}, {role} repository", style="bold"))
-        for headings, rows in (
-            (
-                "kind, name, queue manager, source, published, expires",
-                map(_simulated_row, knowledge.known),
-            ),
-            (
-                "not known, name, queue manager, why, where to check",
-                map(_simulated_missing_row, knowledge.missing),
-            ),
-            (
-                "out of date, name, queue manager, change, age",
-                map(_simulated_stale_row, knowledge.stale),
-            ),
-        ):
-            parts += _table_with_overflow(headings, list(rows))
+        headings = "kind, name, queue manager, source, published, expires"
+        parts += _table(headings, knowledge.known, _simulated_row)
+        headings = "not known, name, queue manager, why, where to check"
+        parts += _table(headings, knowledge.missing, _simulated_missing_row)
+        headings = "out of date, name, queue manager, change, age"
+        parts += _table(headings, knowledge.stale, _simulated_stale_row)
         parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MAX_TABLE_ROWS]]
     counts = ", ".join(f"{count:,} {kind}" for kind, count in sorted(cluster.sent.items()))
     parts.append(Text(f"repository messages sent: {counts}", style="dim"))
@@ -115,13 +103,11 @@ def render_refresh_costs(rows: Sequence[Row], full: int, queues: int) -> Rendera
         "pubsub": "pub/sub, one",
         "pubsub_on_all": "pub/sub, all",
     }
-    cells = []
-    for row in rows:
-        counts = [f"{row[name]:,}" for name in headings]
-        cells.append(counts)
+    cells = [row_of(*pick(row, headings).values()) for row in rows]
     table = Listing([*headings.values()], cells, headings.values())
     subtitle = (
-        f"{full} full repositories; each partial repository hosts {queues} queues and uses "
+        f"{counted(full, 'full repository', 'full repositories')}; each partial repository hosts "
+        f"{counted(queues, 'queue')} and uses "
         f"{queues}.\nunused, used: no other partial repository uses its queues, or all of them "
         "do.\npub/sub: like unused, but the cluster has a cluster topic."
     )
@@ -135,16 +121,17 @@ def render_refresh_costs(rows: Sequence[Row], full: int, queues: int) -> Rendera
     )
 
 
-def _table_with_overflow(headings: str, rows: Sequence[Sequence[str]]) -> list[RenderableType]:
+def _table(
+    headings: str, rows: Sequence[Row], cells: Callable[[Row], Sequence[str]]
+) -> list[RenderableType]:
     """Return a table with comma-separated `headings`, and a count of the rows that it omits."""
     if not rows:
         return []
     more = [f"and {len(rows) - MAX_TABLE_ROWS:,} more: see --json"] if rows[MAX_TABLE_ROWS:] else []
-    return ["", Listing(headings.split(", "), rows[:MAX_TABLE_ROWS]), *more]
+    return ["", Listing(headings.split(", "), [*map(cells, rows[:MAX_TABLE_ROWS])]), *more]
 
 
 def _visible_row(row: Row) -> tuple[str, ...]:
-    """Return table cells for a cluster object that a queue manager sees, with MQSC attributes."""
     table = _TABLES[row["kind"]]
     attributes = " ".join(_notable_attributes(table, row["attributes"]))
     return row["kind"], row["name"], row["qmgr"], row["cluster"], attributes
@@ -163,7 +150,6 @@ def _notable_attributes(table: str, attributes: Mapping[str, str]) -> Iterator[s
 
 
 def _missing_row(row: Row) -> tuple[str, ...]:
-    """Return table cells for a cluster object that a queue manager does not see, with why."""
     last = f" (last seen {row['last_seen']})" if row["last_seen"] else ""
     # `stopped` says how far the definition got, as in "between QM1 and the full repositories".
     where = row.get("stopped") or ""
@@ -174,7 +160,6 @@ def _missing_row(row: Row) -> tuple[str, ...]:
 
 
 def _stale_row(row: Row) -> tuple[str, ...]:
-    """Return table cells for an outdated repository record: what differs, and since when."""
     # `differs` has the columns that differ, or GONE. A queue's type has no keyword of its own.
     keywords = (KEYWORDS[_TABLES[row["kind"]]].get(column, "TYPE") for column in row["differs"])
     what = "no longer defined" if row["differs"] == [GONE] else ", ".join(sorted(keywords))
@@ -185,18 +170,15 @@ def _stale_row(row: Row) -> tuple[str, ...]:
 
 
 def _simulated_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for an object in a simulated repository, with its source and expiry."""
     how = str(row["how"]).lower().replace("_", " ")
     return row["kind"], row["name"], row["qmgr"], how, row["published"], row["expires"] or "-"
 
 
 def _simulated_missing_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for an object that a simulated repository lacks, with the reason."""
     return row["kind"], row["name"], row["qmgr"], row["text"], row["stopped"]
 
 
 def _simulated_stale_row(row: Row) -> tuple[str, ...]:
-    """Return the cells for a simulated object that its owner has since altered or deleted."""
     owner = "deleted by owner" if row["defined"] is None else "altered by owner"
     return row["kind"], row["name"], row["qmgr"], owner, _duration_text(row["age_seconds"])
 

@@ -91,17 +91,12 @@ def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> Non
     An owner that is itself a full repository also sends it to its subscribers.
     """
     if owner.full:
-        for other in cluster.full_repositories(but=owner):
-            send_message(cluster, MessageKind.BETWEEN_FULL, (owner, other), record)
+        _send_to_other_full(cluster, owner, record)
         _notify_subscribers(cluster, owner, record)
         return
     # Only the first of the two passes the record on to the other full repositories.
     for position, full in enumerate(chosen_repositories(cluster, owner)):
-        cluster.sent[MessageKind.PUBLICATION] += 1
-        message = RepositoryMessage(
-            MessageKind.PUBLICATION, owner.qmid, full.qmid, record, pass_on=position == 0
-        )
-        cluster.wire.append(message)
+        send_message(cluster, MessageKind.PUBLICATION, (owner, full), record, pass_on=position == 0)
 
 
 def _subscribe(cluster: Cluster, node: Node, interest: Interest) -> None:
@@ -113,14 +108,12 @@ def _subscribe(cluster: Cluster, node: Node, interest: Interest) -> None:
 
 
 def _drop_record(node: Node, key: ObjectKey, why: UnknownReason, cluster: Cluster) -> None:
-    """Remove an object from a queue manager's cache, and record why and when."""
     del node.cache[key]
     del node.learned[key]
     node.forgotten[key] = (why, cluster.now)
 
 
 def _receive(cluster: Cluster, node: Node, message: RepositoryMessage) -> None:
-    """Process a repository message on a queue manager: a removal, subscription or definition."""
     sender = cluster.nodes[message.sender]
     if message.kind is MessageKind.REMOVAL:
         _remove_owner(cluster, node, *message.body)
@@ -212,7 +205,8 @@ def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> N
     if not node.full:
         _subscribe_to_owner(cluster, node, record)
         return
-    _forward_publication(cluster, node, message)
+    if message.pass_on:
+        _send_to_other_full(cluster, node, record)
     if first_topic and not record.deleted:
         _broadcast_members(cluster, node)
     # All members have a full repository's record, so all must hear of its demotion.
@@ -223,26 +217,22 @@ def _apply_update(cluster: Cluster, node: Node, message: RepositoryMessage) -> N
 
 def _store_record(cluster: Cluster, node: Node, record: CacheRecord) -> None:
     """Cache a cluster object. A deletion is kept too, so that an older update cannot undo it."""
+    node.forgotten.pop(record.key, None)
     if record.deleted:
         node.deleted[record.key] = record
         node.cache.pop(record.key, None)
         node.learned.pop(record.key, None)
-        node.forgotten.pop(record.key, None)
         return
     node.deleted.pop(record.key, None)
-    node.forgotten.pop(record.key, None)
     node.cache[record.key] = record
     node.had_topics |= record.key.kind is RecordKind.TOPIC
     node.learned.setdefault(record.key, cluster.now)
     set_timer(cluster, node, record.key, record.expires(cluster.periods))
 
 
-def _forward_publication(cluster: Cluster, full: Node, message: RepositoryMessage) -> None:
-    """Forward a member's update to the other full repositories, if it is marked for forwarding."""
-    if not message.pass_on:
-        return
+def _send_to_other_full(cluster: Cluster, full: Node, record: CacheRecord) -> None:
     for other in cluster.full_repositories(but=full):
-        send_message(cluster, MessageKind.BETWEEN_FULL, (full, other), message.body)
+        send_message(cluster, MessageKind.BETWEEN_FULL, (full, other), record)
 
 
 def _notify_subscribers(
@@ -352,7 +342,6 @@ def _send_broadcast_records(cluster: Cluster, full: Node, newcomer: Node) -> Non
 
 
 def _is_full_repository(record: CacheRecord) -> bool:
-    """Return whether the record describes a queue manager that is a full repository."""
     return record.key.kind is RecordKind.QMGR and record.attributes.get("qmtype") == "REPOS"
 
 
@@ -377,8 +366,8 @@ def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) ->
     has refreshed since.
     """
     node.removed[owner] = max(incarnation, node.removed.get(owner, 0))
-    for key in [key for key in node.cache if key.owner == owner]:
-        if node.cache[key].incarnation <= incarnation:
+    for key, record in list(node.cache.items()):
+        if key.owner == owner and record.incarnation <= incarnation:
             _drop_record(node, key, UnknownReason.RESET, cluster)
     node.members.pop(owner, None)
     for subscribers in node.subscribers.values():
@@ -448,7 +437,6 @@ CONNAME: Final = "conname"
 
 
 def _running_node(cluster: Cluster, event: Event) -> Node:
-    """Return a simulated event's queue manager, or raise RepositoryError if it is stopped."""
     node = cluster.node(str(event.qmgr))
     if not node.up:
         raise RepositoryError(
@@ -475,14 +463,12 @@ def _define_object(cluster: Cluster, event: Event) -> None:
 
 
 def _alter_object(cluster: Cluster, event: Event) -> None:
-    """Simulate ALTER of a cluster queue or topic: publish a version with the event's attributes."""
     node = _running_node(cluster, event)
     key = _defined_key(node, event)
     _publish_new_version(cluster, node, key, {**node.own[key].attributes, **event.attributes})
 
 
 def _delete_object(cluster: Cluster, event: Event) -> None:
-    """Simulate DELETE of a cluster queue or topic, and publish that to the full repositories."""
     node = _running_node(cluster, event)
     _publish_deletion(cluster, node, _defined_key(node, event))
 
@@ -493,10 +479,12 @@ def _alter_conname(cluster: Cluster, event: Event) -> None:
     The value is made up, because it only has to differ from the one that others have cached.
     """
     node = _running_node(cluster, event)
+    _alter_qmgr(cluster, node, {CONNAME: f"altered {cluster.now:%Y-%m-%d}"})
+
+
+def _alter_qmgr(cluster: Cluster, node: Node, attributes: dict[str, Any]) -> None:
     own = node.qmgr_record()
-    _publish_new_version(
-        cluster, node, own.key, {**own.attributes, CONNAME: f"altered {cluster.now:%Y-%m-%d}"}
-    )
+    _publish_new_version(cluster, node, own.key, {**own.attributes, **attributes})
 
 
 def _open_object(cluster: Cluster, event: Event) -> None:
@@ -510,7 +498,6 @@ def _open_object(cluster: Cluster, event: Event) -> None:
 def _publish_new_version(
     cluster: Cluster, node: Node, key: ObjectKey, attributes: dict[str, Any]
 ) -> None:
-    """Publish the next version of a queue manager's cluster object to the full repositories."""
     version = _next_version(cluster, node, key)
     cluster.changed.setdefault(key, []).append((version, cluster.now))
     _publish(
@@ -521,7 +508,6 @@ def _publish_new_version(
 
 
 def _publish_deletion(cluster: Cluster, node: Node, key: ObjectKey) -> None:
-    """Remove a queue manager's cluster object, and publish that to the full repositories."""
     version = _next_version(cluster, node, key)
     cluster.changed[key].append((version, cluster.now))
     deletion = replace(node.own.pop(key), version=version, deleted=True)
@@ -529,7 +515,6 @@ def _publish_deletion(cluster: Cluster, node: Node, key: ObjectKey) -> None:
 
 
 def _defined_key(node: Node, event: Event) -> ObjectKey:
-    """Return the key of an event's queue or topic; raise RepositoryError if its qmgr lacks it."""
     key = ObjectKey(*event.interest, node.qmid)
     if key not in node.own:
         raise RepositoryError(
@@ -587,7 +572,6 @@ def _purge_messages(cluster: Cluster, event: Event) -> None:
 
 
 def _event_nodes(cluster: Cluster, event: Event) -> tuple[Node, Node]:
-    """Return the two queue managers of a connect or disconnect event."""
     one = cluster.node(str(event.qmgr))
     other = cluster.node(str(event.of))
     if one is other:
@@ -599,7 +583,6 @@ def _event_nodes(cluster: Cluster, event: Event) -> tuple[Node, Node]:
 
 
 def _has_old_conname(node: Node, other: Node) -> bool:
-    """Return whether one queue manager has cached an outdated CONNAME for another."""
     current = other.qmgr_record()
     cached = node.cache.get(current.key)
     return cached is not None and cached.attributes.get(CONNAME) != current.attributes.get(CONNAME)
@@ -612,7 +595,6 @@ def _retry_held_messages(cluster: Cluster) -> None:
 
 
 def _join_cluster(cluster: Cluster, event: Event) -> None:
-    """Add a queue manager to the cluster, and publish its CLUSRCVR."""
     name = str(event.qmgr)
     _check_can_join(cluster, name, is_full=event.full)
     qmid = event.qmid or _generate_qmid(cluster, name)
@@ -630,7 +612,6 @@ def _join_cluster(cluster: Cluster, event: Event) -> None:
 
 
 def _check_can_join(cluster: Cluster, name: str, *, is_full: bool) -> None:
-    """Raise RepositoryError if the name is in use, or if there would be no full repository."""
     if any(node.name == name for node in cluster.alive()):
         raise RepositoryError(
             f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
@@ -667,7 +648,6 @@ def _lose_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _recreate_qmgr(cluster: Cluster, event: Event) -> None:
-    """Replace a queue manager with one that has the same name and a new QMID."""
     if any(node.name == event.qmgr for node in cluster.alive()):
         _lose_qmgr(cluster, event)
     _join_cluster(cluster, event)
@@ -679,7 +659,6 @@ def _stop_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _start_qmgr(cluster: Cluster, event: Event) -> None:
-    """Start a simulated qmgr, deliver its waiting repository messages, and run overdue renewals."""
     node = cluster.node(str(event.qmgr))
     if node.up:
         raise RepositoryError(
@@ -693,19 +672,14 @@ def _start_qmgr(cluster: Cluster, event: Event) -> None:
     # One of its full repositories was demoted while it was stopped.
     if node.must_register:
         _register_again(cluster, node)
-    for key in list(node.own):
-        _renew_or_expire(cluster, node, key)
-    for interest in list(node.subscriptions):
-        _renew_or_expire(cluster, node, interest)
+    subjects: list[ObjectKey | Interest] = [*node.own, *node.subscriptions]
+    for subject in subjects:
+        _renew_or_expire(cluster, node, subject)
 
 
 def _suspend_or_resume(cluster: Cluster, event: Event) -> None:
-    """Simulate SUSPEND QMGR or RESUME QMGR, and publish that to the full repositories."""
     node = _running_node(cluster, event)
-    own = node.qmgr_record()
-    _publish_new_version(
-        cluster, node, own.key, {**own.attributes, "suspended": event.do is EventKind.SUSPEND}
-    )
+    _alter_qmgr(cluster, node, {"suspended": event.do is EventKind.SUSPEND})
 
 
 def _promote_or_demote(cluster: Cluster, event: Event) -> None:
@@ -722,18 +696,16 @@ def _promote_or_demote(cluster: Cluster, event: Event) -> None:
             f"cannot demote {node.name}: it is the last full repository of {cluster.name}. Promote "
             "another queue manager first"
         )
-    own = node.qmgr_record()
     node.full = full
     if full:
         node.subscriptions.clear()
         _copy_full_repository(cluster, node)
-    _publish_new_version(cluster, node, own.key, {**own.attributes, "qmtype": _qmtype(node)})
+    _alter_qmgr(cluster, node, {"qmtype": _qmtype(node)})
     if not full:
         _hand_over_members(cluster, node)
 
 
 def _refresh_cluster(cluster: Cluster, event: Event) -> None:
-    """Simulate REFRESH CLUSTER: discard the cache, and republish the queue manager's objects."""
     node = _running_node(cluster, event)
     for key in list(node.cache):
         _drop_record(node, key, UnknownReason.REFRESHED, cluster)
@@ -754,7 +726,6 @@ def _refresh_cluster(cluster: Cluster, event: Event) -> None:
 
 
 def _reset_cluster(cluster: Cluster, event: Event) -> None:
-    """Simulate RESET CLUSTER ACTION(FORCEREMOVE) on a full repository, and notify all members."""
     node = _running_node(cluster, event)
     if not node.full:
         raise RepositoryError(
@@ -778,13 +749,11 @@ def _reset_cluster(cluster: Cluster, event: Event) -> None:
 
 
 def _back_up_qmgr(cluster: Cluster, event: Event) -> None:
-    """Save a copy of the queue manager's state for a later restore event."""
     node = _running_node(cluster, event)
     cluster.backups[node.qmid] = deepcopy(node)
 
 
 def _restore_qmgr(cluster: Cluster, event: Event) -> None:
-    """Restore a simulated queue manager's repository from its last backup, and start it."""
     current = cluster.node(str(event.qmgr))
     saved = cluster.backups.get(current.qmid)
     if saved is None:
@@ -842,7 +811,6 @@ def _copy_full_repository(cluster: Cluster, node: Node) -> None:
 
 
 def _qmtype(node: Node) -> str:
-    """Return a simulated queue manager's QMTYPE: REPOS for a full repository, otherwise NORMAL."""
     return "REPOS" if node.full else "NORMAL"
 
 
@@ -873,7 +841,6 @@ def simulate_scenario(
 
 
 def apply_event(cluster: Cluster, event: Event) -> None:
-    """Apply an event such as a join or REFRESH to a simulated cluster, or raise RepositoryError."""
     _EVENT_HANDLERS[event.do](cluster, event)
     _deliver(cluster)
 

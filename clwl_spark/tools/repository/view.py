@@ -22,7 +22,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.vocabulary import QmType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -39,7 +39,7 @@ from clwl_spark.snapshots.views import (
     remote_rows,
 )
 from clwl_spark.spark.conf import broadcast
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import collect_dicts, frame_from_rows
 from clwl_spark.spark.materialize import inline
 from clwl_spark.tables import QUEUE_MANAGERS, VIEWS
 from clwl_spark.tables import columns as c
@@ -127,7 +127,6 @@ def _visible_objects(current: DataFrame, observer_row: DataFrame) -> DataFrame:
 
 
 def _attribute_map(kind: RecordKind) -> Column:
-    """Return a map of the attributes that MQ displays for this kind of object, as text."""
     pairs = [
         cell
         for column in _DISPLAYED_ATTRIBUTES[kind]
@@ -138,8 +137,7 @@ def _attribute_map(kind: RecordKind) -> Column:
 
 def _ordered_attributes(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
     """Drop null attributes and restore their display order, which a collected map has lost."""
-    pairs = ((column, attributes.get(column)) for column in _DISPLAYED_ATTRIBUTES[RecordKind(kind)])
-    return {column: value for column, value in pairs if value is not None}
+    return without_nulls({x: attributes.get(x) for x in _DISPLAYED_ATTRIBUTES[RecordKind(kind)]})
 
 
 def _differing_attributes(displayed: Column, defined: Column) -> Column:
@@ -153,10 +151,9 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
         for column in _DISPLAYED_ATTRIBUTES[kind]
     }
     # For these attributes, a missing value is unknown and does not mean the default.
-    for name in (c.SUSPENDED, c.QMTYPE, c.QTYPE, c.CONNAME, c.TOPICSTR):
-        del default_by_name[name]
+    known = without_keys(default_by_name, (c.SUSPENDED, c.QMTYPE, c.QTYPE, c.CONNAME, c.TOPICSTR))
     defaults = F.create_map(
-        *(F.lit(cell).cast("string") for pair in default_by_name.items() for cell in pair)
+        *(F.lit(cell).cast("string") for pair in known.items() for cell in pair)
     )
 
     def differs(name: Column, value: Column) -> Column:
@@ -174,7 +171,6 @@ def _read_view_rows(
 
 
 def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
-    """Convert channel, queue or topic rows to the columns that all kinds of object share."""
     return rows.select(
         c.SNAPSHOT_ID,
         c.OBSERVER,
@@ -211,37 +207,22 @@ def _with_repository_paths(
         for qmgrs in full.values()
         for qmgr in qmgrs
     }
-    rows = [
-        row | _repository_path(row, full.get(row[c.CLUSTER], []), views, observer)
-        for row in missing
-    ]
-    return [row if row[c.CLUSTER] in joined else row | {"stopped": None} for row in rows]
-
-
-def _repository_path(
-    row: Row, full: Sequence[str], views: "dict[str, _FullRepositoryView]", observer: str
-) -> Row:
-    """Return a dict of which full repositories have a cluster object, and how far it propagated.
-
-    `full` has the full repositories of the object's cluster, and `views` what each of them has.
-    """
-    path = {
-        repository: views[repository].knows(row) for repository in full if repository != observer
-    }
-    stopped = describe_where_stopped(row[c.QMGR], path, observer) if full else None
-    return {
-        "path": [{c.QMGR: repository, "knows": knows} for repository, knows in path.items()],
-        "stopped": stopped,
-    }
+    rows = []
+    for row in missing:
+        repositories = full.get(row[c.CLUSTER], [])
+        path = {qmgr: views[qmgr].knows(row) for qmgr in repositories if qmgr != observer}
+        can_arrive = repositories and row[c.CLUSTER] in joined
+        stopped = describe_where_stopped(row[c.QMGR], path, observer) if can_arrive else None
+        knowing = [{c.QMGR: qmgr, "knows": knows} for qmgr, knows in path.items()]
+        rows.append(row | {"path": knowing, "stopped": stopped})
+    return rows
 
 
 def _is_full_repository() -> Column:
-    """True for the object rows of queue managers that are full repositories."""
     return F.col(ATTRIBUTES)[c.QMTYPE] == QmType.REPOS.value
 
 
 def _full_repositories(current: DataFrame, clusters: set[str]) -> dict[str, list[str]]:
-    """Return the sorted names of each cluster's full repositories."""
     rows = current.where(_is_full_repository() & F.col(c.CLUSTER).isin(sorted(clusters)))
     by_cluster: dict[str, list[str]] = {}
     pairs = rows.select(c.CLUSTER, c.QMGR).distinct().orderBy(c.CLUSTER, c.QMGR)
@@ -331,7 +312,6 @@ class RepositoryView:
     refresh: Sequence[Row]
 
     def to_json(self) -> Row:
-        """Return the output of `clwl repository --json`."""
         return {
             "qmgr": self.qmgr,
             "at": format_timestamp(self.at, "seconds"),
@@ -397,7 +377,6 @@ class _Repository:
         self.contents = self.visible.unionByName(_own_objects(self.current, qmgr, list(self.roles)))
 
     def missing(self, name: str | None, now: datetime) -> list[Row]:
-        """Return the rows of `RepositoryView.missing`."""
         clusters = list(self.roles)
         # An object that is requested by name is looked for in all clusters, not only in these.
         searched = None if name else clusters
@@ -410,7 +389,6 @@ class _Repository:
         return [row | {"text": _explain_missing(row, self.roles, complete_kinds)} for row in rows]
 
     def stale(self, name: str | None, now: datetime) -> list[Row]:
-        """Return the rows of `RepositoryView.stale`."""
         selected = self.visible.where(_is_selected(name))
         return _collect_objects(_stale_objects(self.current, self.past, selected, self.qmgr), now)
 
@@ -454,7 +432,6 @@ def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) ->
 
 
 def _unknown_qmgr_error(current: DataFrame, qmgr: str) -> RepositoryError:
-    """Build the error for a queue manager that is in no cluster, listing a few that are."""
     names = sorted(str(row[c.QMGR]) for row in current.select(c.QMGR).distinct().collect())
     more = " ..." if len(names) > _MAX_QMGRS_LISTED else ""
     listed = ", ".join(names[:_MAX_QMGRS_LISTED]) + more
@@ -492,7 +469,6 @@ def _missing_objects(
 def _with_missing_reason(
     unseen: DataFrame, past: DataFrame, qmgr: str, clusters: list[str]
 ) -> DataFrame:
-    """Add to each cluster object that a queue manager lacks the reason, and when it last saw it."""
     last = (
         past.where(F.col(c.OBSERVER) == qmgr)
         .groupBy(*_OBJECT_KEY)
@@ -554,7 +530,6 @@ def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFram
 
 
 def _differences_or_gone() -> Column:
-    """Return the attributes where a cached object and its definition differ; GONE if undefined."""
     return F.when(F.col("defined").isNull(), F.array(F.lit(GONE))).otherwise(
         _differing_attributes(F.col("shown"), F.col("defined"))
     )
@@ -562,7 +537,7 @@ def _differences_or_gone() -> Column:
 
 def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
     """Collect cluster objects as sorted dicts, with timestamps as text and ages in seconds."""
-    rows = [row.asDict() for row in frame.collect()]
+    rows = collect_dicts(frame)
     rows.sort(key=lambda row: tuple(str(row[column]) for column in _OBJECT_KEY))
     for row in rows:
         if _SINCE in row:
@@ -689,7 +664,6 @@ def _count_mismatches(
 
 
 def _cluster_memberships(lake: TableSource, snapshot_id: str) -> DataFrame:
-    """Return the distinct (observer, cluster) of all queue managers that have a CLUSRCVR."""
     rows = lake.read_or_empty("cluster_channels", c.SNAPSHOT_ID, [snapshot_id])
     shared = rows.where(F.col(c.CLUSTER) != "")
     return shared.select(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).distinct()

@@ -58,7 +58,6 @@ def run(context: Context, options: SeparationOptions) -> Separation:
 
 
 def show(_context: Context, _options: SeparationOptions, result: Separation) -> TextParts:
-    """Yield tables of the queues that share a channel or a transmission queue."""
     from clwl_spark.tools.separation.screen import render_separation
 
     yield render_separation(result)

@@ -8,6 +8,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq.text.lists import and_more
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.separation.separation import (
@@ -26,7 +27,6 @@ _NO_CHANNEL: Final = "(set by a definition)"
 
 
 def separation_headline(separation: Separation) -> str:
-    """Return the title of `clwl separation`: the snapshot, and how many channels it lists."""
     whose = f"{separation.qmgr}, snapshot" if separation.qmgr else "snapshot"
     count = f"{counted(separation.lines_total, 'channel')} on transmission queues"
     more = (
@@ -38,7 +38,6 @@ def separation_headline(separation: Separation) -> str:
 
 
 def render_separation(separation: Separation) -> RenderableType:
-    """Render which queues share a cluster channel or a transmission queue."""
     parts: list[RenderableType] = [Text(separation_headline(separation), style="bold")]
     if separation.lines:
         parts.append(_channels_table(separation.lines, with_qmgr=not separation.qmgr))
@@ -87,7 +86,6 @@ def _xmitq_text(line: dict[str, Any]) -> str:
 
 
 def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
-    """Return a table of the queues that each queue shares a channel or transmission queue with."""
     head = (
         "queue",
         "channel",
@@ -109,6 +107,4 @@ def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
 
 
 def _names_with_rest(names: Sequence[str], count: int) -> str:
-    """Join names with commas, and say how many of `count` are not listed."""
-    more = f" and {count - len(names):,} more" if count > len(names) else ""
-    return f"{', '.join(names)}{more}" if names else "none"
+    return ", ".join(names) + and_more(count - len(names)) if names else "none"

@@ -44,7 +44,7 @@ from clwl_spark.routing.paths.visits import walk_hops
 from clwl_spark.routing.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.routing.planning.names import NAME, visible_queues
 from clwl_spark.routing.planning.plans import Planner, Plans, RuleSet, plan_id
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_source import TableSource
@@ -63,7 +63,7 @@ from clwl_spark.snapshots.views import (
     describe_viewers,
     with_first_opens,
 )
-from clwl_spark.spark.frames import MAX_LIMIT, frame_from_rows
+from clwl_spark.spark.frames import MAX_LIMIT, collect_dicts, frame_from_rows
 from clwl_spark.spark.materialize import checkpoint, materializer_for
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
@@ -162,11 +162,10 @@ def _stand_in_name(text: Column) -> Column:
 
 
 def _layout_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Map each queue manager's row to its transmission queue settings as JSON, in `mapInArrow`."""
     for batch in batches:
         rows = [
             {
-                **{column: row[column] for column in VIEW_KEY},
+                **pick(row, VIEW_KEY),
                 _LAYOUT: _xmitq_layout(transmission_queues(row)),
             }
             for row in batch.to_pylist()
@@ -319,7 +318,6 @@ def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes
 
 
 def _is_possible_candidate() -> Column:
-    """True for a put's candidate destinations that are used, or would be if others were down."""
     # CONFIGURED has the rules that eliminate a candidate whatever the channel status.
     number = F.col(c.ELIMINATED_BY)
     return number.isNull() | ~number.isin(*CONFIGURED)
@@ -371,14 +369,12 @@ def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
 
 
 def _xmitq_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Expand each sender's row into one row per channel, with its transmission queues."""
     for batch in batches:
         rows = [row for facts in batch.to_pylist() for row in _channel_xmitqs(facts)]
         yield pa.RecordBatch.from_pylist(rows, schema=_SCHEMA)
 
 
 def _channel_xmitqs(facts: dict[str, Any]) -> Iterator[dict[str, str]]:
-    """Yield the current and next transmission queue of each of one sender's channels."""
     queues = transmission_queues(facts)
     for channel in facts[_CHANNELS]:
         yield {
@@ -630,7 +626,6 @@ def _legs_from(
 
 
 def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, TransmissionQueues]:
-    """Collect each queue manager's DEFCLXQ, CLCHNAME definitions and current associations."""
     rows = [(network.snapshot_id, qmgr) for qmgr in sorted(qmgrs)]
     spark = network.snapshot.spark
     view_keys = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
@@ -715,7 +710,6 @@ class Separation:
     queues: Sequence[Row]
 
     def to_json(self) -> Row:
-        """Return the output of `clwl separation --json`."""
         return asdict(self)
 
 
@@ -738,7 +732,6 @@ def read_separation(
 def analyse_separation(
     topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, rules: RuleSet
 ) -> Separation:
-    """Find the queues that share channels and transmission queues in a snapshot's topology."""
     view_keys = checkpoint(_selected_qmgrs(topology, question.qmgr))
     possible = find_possible_routes(planning_scope(view_keys, topology), rules)
     by_route = checkpoint(count_queues_by_route(possible))
@@ -747,7 +740,7 @@ def analyse_separation(
     listed = _with_queue_names(possible, checkpoint(busiest)).withColumnRenamed(VIEWER, c.QMGR)
     queues = _collect_neighbours(possible, by_route, question) if question.qmgr else []
     total = by_route.count()
-    lines = _collect_rows(listed)
+    lines = collect_dicts(listed)
     lines.sort(
         key=lambda row: (-row[QUEUES], -row[BESIDE], row[c.QMGR], *(row[name] for name in _ROUTE))
     )
@@ -767,7 +760,7 @@ def _collect_neighbours(
 
     Raises UnknownQueueError if a requested queue has no remote route.
     """
-    rows = _collect_rows(
+    rows = collect_dicts(
         _queue_neighbours(possible, by_route, question.objects, min(question.limit, MAX_LIMIT))
     )
     # The sort key also removes the `queues` column, which is needed only for this order.
@@ -783,8 +776,3 @@ def _collect_neighbours(
             f"({near_names(missing[0], existing) or 'there are none'})"
         )
     return rows
-
-
-def _collect_rows(frame: DataFrame) -> list[Row]:
-    """Collect a DataFrame as a list of dictionaries."""
-    return [row.asDict() for row in frame.collect()]

@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from clwl_spark.cli.base.options import Options, TextParts, flag
-from clwl_spark.cli.base.runner import Common, execute, load_settings, open_screen
+from clwl_spark.cli.base.runner import Common, execute, load_settings, open_screen, print_result
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
+from clwl_spark.rows import without_nulls
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -29,7 +30,6 @@ _Number = TypeVar("_Number", int, float)
 def _parse_pairs(
     option: str, texts: Sequence[str], kind: type[_Number]
 ) -> list[tuple[str, _Number]]:
-    """Parse the `QM=NUMBER` values of an option."""
     pairs = []
     for text in texts:
         qmgr, _, number = text.rpartition("=")
@@ -172,7 +172,6 @@ def run(context: Context | None, options: ShareQueueOptions) -> SharingResult:
 
 
 def show(_context: Context | None, _options: ShareQueueOptions, result: SharingResult) -> TextParts:
-    """Yield terminal text on each queue manager's simulated share of a shared queue's messages."""
     from clwl_spark.tools.share_queue.screen import render_shared_queue
 
     yield render_shared_queue(result)
@@ -201,8 +200,7 @@ def main(common: Common, options: ShareQueueOptions) -> int:
         options.check_lookup()
         return execute(common, options, run, show)
     screen, result = open_screen(common, options, settings), run(None, options)
-    screen.document(result.to_json())
-    screen.show(*show(None, options, result))
+    print_result(screen, result, show(None, options, result))
     return 0
 
 
@@ -219,9 +217,9 @@ def _merge_scenario(options: ShareQueueOptions) -> Entries:
             "--put QM=RATE"
         )
     entries = read_group_file(options.scenario) if options.scenario else {}
-    given = {name: getattr(options, name) for name in _TOP_LEVEL} | {"name": options.group}
+    given = _given_options(options, _TOP_LEVEL) | {"name": options.group}
     given["queue"] = options.queue and jms.queue_name(options.queue)
-    entries |= {name: value for name, value in given.items() if value is not None}
+    entries |= without_nulls(given)
     members = {str(x.get("name")): dict(x) for x in _toml_tables(entries, _MEMBERS, options)}
     putters = [dict(x) for x in _toml_tables(entries, _PUTTERS, options)]
     if options.put:
@@ -285,6 +283,4 @@ def _toml_tables(entries: Entries, key: str, options: ShareQueueOptions) -> list
 
 
 def _given_options(options: ShareQueueOptions, names: Sequence[str]) -> Entries:
-    """Return the values of the named command-line options by name, omitting those not given."""
-    values = {name: getattr(options, name) for name in names}
-    return {name: value for name, value in values.items() if value is not None}
+    return without_nulls({name: getattr(options, name) for name in names})

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
 
-from clwl_spark.errors import InputError, UsageError
+from clwl_spark.errors import InputError, UsageError, describe_invalid
 from clwl_spark.mq.text.small_files import read_toml
 
 MAX_QUEUE_MANAGERS = 32
@@ -116,7 +116,6 @@ class SharingGroup(_FrozenModel):
 
     @model_validator(mode="after")
     def _check_consistency(self) -> Self:
-        """Check that members are unique, every putter runs on a member, and there is a getter."""
         names = [member.name for member in self.queue_managers]
         duplicate = next((name for name in names if names.count(name) > 1), None)
         if duplicate is not None:
@@ -142,7 +141,6 @@ class SharingGroup(_FrozenModel):
 
 
 def read_group_file(path: Path) -> dict[str, Any]:
-    """Read a queue-sharing group's TOML file without validating it, or raise SharingGroupError."""
     try:
         return read_toml(path)[0]
     except UsageError as error:
@@ -154,8 +152,4 @@ def make_group(entries: Mapping[str, Any], where: str) -> SharingGroup:
     try:
         return SharingGroup.model_validate(entries)
     except ValidationError as error:
-        first = error.errors()[0]
-        location = ".".join(str(part) for part in first["loc"])
-        message = str(first["msg"]).removeprefix("Value error, ")
-        detail = f"{location}: {message}" if location else message
-        raise SharingGroupError(f"{where}: {detail}") from error
+        raise SharingGroupError(f"{where}: {describe_invalid(error.errors()[0])}") from error

@@ -11,6 +11,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tools.share_queue.simulation import (
     GET_CAUSES,
     Estimate,
@@ -46,10 +47,9 @@ def shared_queue_headline(result: SharingResult) -> str:
 
 
 def render_shared_queue(result: SharingResult) -> RenderableType:
-    """Render a shared queue simulation: each queue manager's share, and how it got messages."""
     group = result.group
     subtitle = (
-        f"{group.runs:,} runs of {group.messages:,} messages, seed {group.seed}; "
+        f"{group.runs:,} runs of {counted(group.messages, 'message')}, seed {group.seed}; "
         f"{group.confidence:.0%} confidence intervals; counts are per run"
     )
     parts: list[RenderableType] = [
@@ -72,14 +72,12 @@ def render_shared_queue(result: SharingResult) -> RenderableType:
 
 
 def _members_table(result: SharingResult) -> Listing:
-    """Return a table of each queue-sharing group member's share of a shared queue's messages."""
     # The column without a heading has the ± margin of the share.
     numbers = ("getters", "share", "", *GET_CAUSES, "notifications", "found empty")
     return Listing(("queue manager", *numbers), [*map(_member_row, result.members)], numbers)
 
 
 def _member_row(member: MemberResult) -> list[str]:
-    """Return table cells for a queue-sharing group member's getters, share and notifications."""
     return [
         member.qmgr,
         str(member.getters),
@@ -92,5 +90,4 @@ def _member_row(member: MemberResult) -> list[str]:
 
 
 def _estimate_text(estimate: Estimate) -> str:
-    """Format an estimate as its mean ± the half-width of its confidence interval."""
     return f"{estimate.mean:,.1f} ± {estimate.high - estimate.mean:,.1f}"

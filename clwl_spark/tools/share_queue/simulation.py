@@ -135,7 +135,6 @@ def simulate_runs(group: GroupArrays, messages: int, seeds: Uint64s) -> tuple[Lo
 def _initial_state(
     group: GroupArrays, messages: int, seed: np.uint64, counts: Longs, totals: Floats
 ) -> RunState:
-    """Start a shared queue simulation: queue empty, all getters waiting, first puts scheduled."""
     qmgrs = group.service.shape[0]
     random = np.full(1, seed, dtype=np.uint64)
     next_put = np.zeros(group.putter.shape[0])
@@ -157,7 +156,6 @@ def _initial_state(
 
 @compiled
 def _run_events(group: GroupArrays, messages: int, state: RunState) -> None:
-    """Simulate a shared queue's puts, wake-ups and gets in time order, until all are consumed."""
     messages_put = 0
     messages_got = 0
     while messages_got < messages:
@@ -272,7 +270,6 @@ def _take_next(group: GroupArrays, state: RunState, qmgr: int, now: float) -> No
 
 @compiled
 def _occupy_getter(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
-    """Mark one of a queue manager's waiting MQGET applications as busy processing a message."""
     getter = int(group.getter_start[qmgr])
     while state.done_at[getter] != _NEVER:
         getter += 1
@@ -284,7 +281,6 @@ def _occupy_getter(group: GroupArrays, state: RunState, qmgr: int, now: float) -
 
 @compiled
 def _next_put_interval(group: GroupArrays, putter: int, random: Uint64s) -> float:
-    """Return the seconds until a simulated application's next put, fixed or drawn at random."""
     mean = group.interval[putter]
     return mean if group.even[putter] else _exponential(mean, random)
 
@@ -363,7 +359,6 @@ class SharingResult:
     deepest: Estimate
 
     def to_json(self) -> dict[str, Any]:
-        """Return the output of `clwl share-queue --json`."""
         group = self.group
         return {
             "group": group.name,
@@ -416,7 +411,6 @@ def simulate_group(group: SharingGroup) -> SharingResult:
 
 
 def group_to_arrays(group: SharingGroup) -> GroupArrays:
-    """Convert a queue-sharing group's settings to NumPy arrays for the compiled simulation."""
     members = group.queue_managers
     positions = {member.name: index for index, member in enumerate(members)}
     return GroupArrays(
@@ -469,7 +463,6 @@ def student_quantile(probability: float, freedom: int) -> float:
 
 
 def _member_json(member: MemberResult) -> dict[str, Any]:
-    """Return one queue manager's simulated share of a shared queue's messages, as JSON."""
     return {
         "qmgr": member.qmgr,
         "getters": member.getters,
@@ -481,5 +474,4 @@ def _member_json(member: MemberResult) -> dict[str, Any]:
 
 
 def _shares_by_cause_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:
-    """Return, as JSON, the shares of shared queue gets by how the getter received the message."""
     return {name: part.to_json() for name, part in zip(GET_CAUSES, how, strict=True)}

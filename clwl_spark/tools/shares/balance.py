@@ -8,11 +8,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, LARGEST_STEP, PlanKind
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, PlanKind
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT, SHARE, as_routes
@@ -38,7 +38,6 @@ class Balance:
     is_exact: bool
 
     def to_json(self) -> Row:
-        """Return the document of `clwl shares --from ... --json`."""
         return {
             "requests": list(self.requests),
             "queue_managers": list(self.queue_managers),
@@ -89,8 +88,7 @@ def _simulate_mix(
 
 def _makes_one_choice(plan: PutPlan) -> bool:
     """Return whether a put is balanced over remote routes once, unlike a multi-copy publication."""
-    remote = [row for row in plan.routes if not row[c.IS_LOCAL]]
-    return bool(remote) and plan.plan["choices"] == 1
+    return any(not row[c.IS_LOCAL] for row in plan.routes) and plan.plan["choices"] == 1
 
 
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
@@ -146,7 +144,6 @@ def _destination_shares(
 
 
 def _messages_by_route(requests: Sequence[Row]) -> Iterator[tuple[Row, float]]:
-    """Yield each route on which a put succeeds, with its part of that put's messages."""
     for request in requests:
         for route in request["routes"]:
             if not route.get(c.PUT_REASON):
@@ -158,9 +155,5 @@ def equivalent_weights(weights: Mapping[str, int]) -> list[list[str]]:
 
     MQ balances by 1000 div CLWLWGHT, so 51 and 52, for example, both count as 19.
     """
-    if all(weight == DEFAULT_WEIGHT for weight in weights.values()):
-        return []
-    groups: dict[int, list[str]] = {}
-    for name, weight in sorted(weights.items()):
-        groups.setdefault(LARGEST_STEP // weight, []).append(name)
+    groups = group_by(sorted(weights), lambda name: LARGEST_STEP // weights[name])
     return [names for names in groups.values() if len({weights[name] for name in names}) > 1]

@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
 
 def _parse_objects(texts: Sequence[str]) -> Counter[str]:
-    """Parse the `NAME[=COUNT]` values of --object into a total message count for each queue."""
     counts: Counter[str] = Counter()
     for text in map(jms.without_options, texts):
         if not (parsed := parse_object_count(text)):
@@ -91,7 +90,6 @@ class SharesOptions(flags.ReplayOptions):
         return super().stated_period(context)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl shares` reads; they include `messages` with --traffic."""
         from clwl_spark.tables import WITH_MESSAGES
 
         tables = super().table_access()
@@ -107,7 +105,6 @@ def run(context: Context, options: SharesOptions) -> SharesResult:
 
 
 def show(_context: Context, _options: SharesOptions, result: SharesResult) -> TextParts:
-    """Yield a table of each route's long-run share of a queue manager's puts."""
     from clwl_spark.cli.screen.verdicts import verdict_lines
     from clwl_spark.tools.shares.screen import render_shares
 
@@ -127,7 +124,6 @@ def run_traffic(context: Context, options: SharesOptions) -> TrafficSharesResult
 def _show_traffic(
     _context: Context, _options: SharesOptions, load: TrafficSharesResult
 ) -> TextParts:
-    """Yield terminal text on whether messages arrive, and the load per destination and channel."""
     from clwl_spark.cli.screen.dispositions import disposition_lines
     from clwl_spark.cli.screen.verdicts import verdict_lines
     from clwl_spark.tools.shares.screen import render_traffic

@@ -1,9 +1,7 @@
 """Calculate the expected load on each route of a lake's snapshot."""
 
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
-from typing import Any
 
 import pyarrow as pa
 from pyspark.sql import functions as F
@@ -24,7 +22,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.routing.paths.put_volume import PutVolume
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, sum_by
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.views import check_qmgr, defined_qmgr_names
 from clwl_spark.spark.frames import to_arrow
@@ -50,7 +48,6 @@ class SharesResult:
     dispositions: DispositionCounts = field(default_factory=DispositionCounts)
 
     def to_json(self) -> Row:
-        """Return the document of `clwl shares --from ... --json`."""
         return {
             c.SNAPSHOT_ID: self.snapshot_id,
             **self.balance.to_json(),
@@ -82,7 +79,6 @@ class TrafficSharesResult:
     is_simulated: bool = False
 
     def to_json(self) -> Row:
-        """Return the document of `clwl shares --traffic --json`."""
         return {
             attribute.name: getattr(self, attribute.name) for attribute in fields(self)
         } | self.dispositions.to_json()
@@ -101,12 +97,9 @@ def put_shares(
     puts = [PutVolume(qmgr, name, messages=float(count)) for name, count in objects.items()]
     mix = compute_balance(puts, snapshot_id, topology, rule_set)
     paths = Paths(open_network(context.source, snapshot_id), rule_set)
-    traffic = {put.request(snapshot_id): put.messages for put in puts}
+    traffic = {Put.of(put.request(snapshot_id)): put.messages for put in puts}
     _plan_with_shares_of_mix(paths, puts, mix)
-    dispositions = expected_dispositions(
-        paths, {Put.of(request): messages for request, messages in traffic.items()}
-    )
-    return SharesResult(snapshot_id, qmgr, mix, dispositions)
+    return SharesResult(snapshot_id, qmgr, mix, expected_dispositions(paths, traffic))
 
 
 def _plan_with_shares_of_mix(paths: Paths, puts: Sequence[PutVolume], mix: Balance) -> None:
@@ -182,9 +175,7 @@ def _loads(routes: pa.Table, hosts: Sequence[Row] | None = None) -> Row:
 
 def _sum_expected(routes: Sequence[Row], keys: tuple[str, ...]) -> list[Row]:
     """Sum the routes' expected messages by `keys`, largest first, with each share of the total."""
-    sums: dict[tuple[Any, ...], float] = defaultdict(float)
-    for row in routes:
-        sums[tuple(row[column] for column in keys)] += row[MESSAGE_COUNT]
+    sums = sum_by((tuple(row[x] for x in keys), float(row[MESSAGE_COUNT])) for row in routes)
     total = sum(sums.values())
     largest_first = sorted(sums, key=lambda key: (-sums[key], str(key)))
     return [

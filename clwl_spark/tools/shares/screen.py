@@ -11,6 +11,7 @@ from typing import Final
 from rich.console import RenderableType
 
 from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.rows import Row
@@ -23,7 +24,6 @@ _MAX_ROWS: Final = 40
 
 
 def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
-    """Render the long-run share of each object's routes, and the totals if there are several."""
     several = len(shares.requests) > 1
     title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
     lines: list[RenderableType] = [title, *_unbalanced_objects(shares)]
@@ -35,7 +35,6 @@ def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[Renderab
 
 
 def _unbalanced_objects(shares: Balance) -> Iterator[str]:
-    """Yield a line for each object whose puts fail, or are not workload balanced."""
     for request in shares.requests:
         name = request[c.OBJECT_NAME]
         reason = request[c.REASON]
@@ -61,9 +60,8 @@ def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
 
 
 def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
-    """Render the message counts of the busiest destinations and channels."""
     basis = f"on snapshot {load.snapshot_id}" if load.is_simulated else "as they were routed"
-    title = f"{load.messages:,.0f} messages {basis}, counted on each hop that routes them"
+    title = f"{counted(load.messages, 'message')} {basis}, counted on each hop that routes them"
     for loads, heading in ((load.queue_managers, "queue manager"), (load.channels, "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
@@ -96,7 +94,6 @@ def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
 
 
 def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:
-    """Return a table of each queue manager's or channel's share of all messages, largest first."""
     cells = [
         (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row[SHARE]:.2%}")
         for row in sorted(rows, key=lambda row: -row[SHARE])
@@ -105,14 +102,12 @@ def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:
 
 
 def _share_notes(shares: Balance) -> list[RenderableType]:
-    """Return notes on weights that MQ treats as equal, and on shares that are estimates."""
-    notes: list[RenderableType] = []
     weights = {
         f"{route[c.CHANNEL]} ({route[c.CLWLWGHT]})": route[c.CLWLWGHT]
         for request in shares.requests
         for route in request["routes"]
     }
-    notes += [
+    notes: list[RenderableType] = [
         f"{', '.join(names)} have the same effective weight: MQ uses only the whole part of "
         "1000 / CLWLWGHT"
         for names in equivalent_weights(weights)

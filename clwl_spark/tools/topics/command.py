@@ -46,7 +46,6 @@ class TopicsOptions(Options):
             check_topic_string(self.topic)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl topics` reads and, with --save, writes its results to."""
         from clwl_spark.tables import SNAPSHOTS, TOPIC_CONFLICTS, TOPIC_COSTS
 
         saved = (TOPIC_COSTS.name, TOPIC_CONFLICTS.name) if self.save else ()
@@ -65,7 +64,6 @@ def run(context: Context, options: TopicsOptions) -> TopicDesign:
 
 
 def show(_context: Context, _options: TopicsOptions, design: TopicDesign) -> TextParts:
-    """Yield tables of the cluster topics' conflicts, proxy subscriptions and channels."""
     from clwl_spark.tools.topics.screen import render_topics
 
     yield render_topics(design)

@@ -7,9 +7,11 @@ from rich.console import Group, RenderableType
 from rich.padding import Padding
 from rich.text import Text
 
-from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.cli.screen.wording import counted_or_no
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import ClusterRoute
+from clwl_spark.rows import pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.topics import (
     ATTRIBUTE,
@@ -30,7 +32,6 @@ _COSTS: Final = tuple(f"{route} {what}" for route in _ROUTES for what in ("proxi
 
 
 def topics_headline(design: TopicDesign) -> str:
-    """Return a sentence with the number of cluster topics, and how many have conflicts."""
     conflicting = {(row[c.CLUSTER], row[c.TOPIC]) for row in design.conflicts}
     text = f"snapshot {design.snapshot_id}: {counted_or_no(len(design.topics), 'cluster topic')}"
     if conflicting:
@@ -39,7 +40,6 @@ def topics_headline(design: TopicDesign) -> str:
 
 
 def render_topics(design: TopicDesign) -> RenderableType:
-    """Render the cluster topics' conflicts, costs and scopes as tables."""
     parts: list[RenderableType] = [Text(topics_headline(design), style="bold")]
     if design.conflicts:
         parts.append(Padding(_conflicts_table(design.conflicts), (1, 0, 0, 0)))
@@ -48,8 +48,8 @@ def render_topics(design: TopicDesign) -> RenderableType:
         parts.append(Padding(_costs_table(design.costs), (1, 0, 0, 0)))
     if design.scopes:
         parts.append(Padding(_scopes_table(design.scopes), (1, 0, 0, 0)))
-    if len(design.costs) > MAX_COST_ROWS:
-        parts.append(Text(f"and {len(design.costs) - MAX_COST_ROWS:,} more rows: see --json"))
+    if more := design.costs[MAX_COST_ROWS:]:
+        parts.append(Text(f"and {counted(len(more), 'more row')}: see --json"))
     if design.sizes:
         parts.append(Text("\nthe same topics in clusters of other sizes", style="dim"))
         parts.append(_topics_table(design.sizes))
@@ -57,7 +57,6 @@ def render_topics(design: TopicDesign) -> RenderableType:
 
 
 def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
-    """Return a table of the conflicting topic definitions, with MQ's message for each."""
     cells = [
         (
             _with_zos_code(row[CODE]),
@@ -77,7 +76,6 @@ def _with_zos_code(code: str) -> str:
 
 
 def _topics_table(topics: Sequence[TopicCost]) -> Listing:
-    """Return a table of each topic's proxy subscriptions and channels with either CLROUTE."""
     numbers = ("members", "hosts", "strings", *_COSTS)
     cells = []
     for topic in topics:
@@ -85,12 +83,11 @@ def _topics_table(topics: Sequence[TopicCost]) -> Listing:
         for route in _ROUTES:
             counts += [topic.proxies[route].total, topic.channels[route].total]
         names = (topic.cluster, topic.topic, topic.clroute)
-        cells.append((*names, *(f"{count:,}" for count in counts), topic.topicstr))
+        cells.append(row_of(*names, *counts, topic.topicstr))
     return Listing(("cluster", "topic", "CLROUTE", *numbers, "TOPICSTR"), cells, numbers)
 
 
 def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
-    """Return a table of each topic's PUBSCOPE and SUBSCOPE, and the proxy subscriptions saved."""
     numbers = (
         "subscribed",
         "kept local",
@@ -100,22 +97,15 @@ def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
     # These are the columns for the headings in `numbers`, in the same order.
     counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
-    cells = []
-    for row in rows[:MAX_COST_ROWS]:
-        labels = [row[column] for column in names]
-        figures = [f"{row[column]:,}" for column in counts]
-        cells.append((*labels, *figures))
+    cells = [row_of(*pick(row, (*names, *counts)).values()) for row in rows[:MAX_COST_ROWS]]
     return Listing(("cluster", "topic", "PUBSCOPE", "SUBSCOPE", *numbers), cells, numbers)
 
 
 def _costs_table(rows: Sequence[dict[str, Any]]) -> Listing:
-    """Return a table of each queue manager's proxy subscriptions and channels, by topic."""
     counts = (SUBSCRIBED, DIRECT_PROXIES, DIRECT_CHANNELS, HOST_PROXIES, HOST_CHANNELS)
     numbers = ("subscribed", *_COSTS)
     cells = []
     for row in rows[:MAX_COST_ROWS]:
         qmgr = f"{row[c.QMGR]} (host)" if row[IS_HOST] else row[c.QMGR]
-        cells.append(
-            (row[c.CLUSTER], row[c.TOPIC], qmgr, *(f"{row[column]:,}" for column in counts))
-        )
+        cells.append(row_of(row[c.CLUSTER], row[c.TOPIC], qmgr, *pick(row, counts).values()))
     return Listing(("cluster", "topic", "queue manager", *numbers), cells, numbers)

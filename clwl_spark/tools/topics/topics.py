@@ -23,6 +23,7 @@ Cluster Architecture 2", "How big can a cluster be?".
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import reduce
+from itertools import accumulate
 from operator import or_
 from typing import Any, Final, NamedTuple
 
@@ -54,7 +55,7 @@ from clwl_spark.snapshots.views import (
     defined_qmgr_names,
     read_topology,
 )
-from clwl_spark.spark.frames import greatest_by
+from clwl_spark.spark.frames import collect_dicts, greatest_by
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CLUSTER_CHANNELS, SUBSCRIPTIONS, TOPIC_CONFLICTS, TOPIC_COSTS, TOPICS
 from clwl_spark.tables import columns as c
@@ -74,7 +75,7 @@ from clwl_spark.tables.topics import (
 
 AS_PARENT: Final = "ASPARENT"
 SCOPES: Final = {"PUBSCOPE": c.PUB_SCOPE, "SUBSCOPE": c.SUB_SCOPE}
-"""The column of each scope attribute. A topology may lack these columns."""
+"""The column of each scope attribute."""
 
 
 def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
@@ -92,14 +93,14 @@ def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
         c.SUB_ENABLED: True,
         c.PROXYSUB: ProxySub.FIRSTUSE.value,
         c.ALTERED: "",
-        **{scope: AS_PARENT for scope in SCOPES.values() if scope in topics.columns},
+        **dict.fromkeys(SCOPES.values(), AS_PARENT),
     }
     columns = [column for column in topics.columns if column not in (*key, c.OBSERVER, c.SOURCE)]
     # The owner's own definition has DEFAULT_OBSERVER, which this order puts first.
     best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == DEFAULT_OBSERVER, c.OBSERVER)
     shared = topics.where(F.col(c.CLUSTER) != "")
     rows = shared.groupBy(*key).agg(best.alias("row")).select(*key, "row.*")
-    return rows.fillna({name: value for name, value in defaults.items() if name in columns})
+    return rows.fillna(defaults)
 
 
 def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
@@ -110,11 +111,10 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
 
     Grain: one row per definition and conflicting attribute.
     """
-    pairs = F.explode(F.map_from_arrays(*_compared_attributes(definitions)))
+    pairs = F.explode(F.map_from_arrays(*_compared_attributes()))
     by_attribute = definitions.select("*", pairs.alias(ATTRIBUTE, VALUE))
     of_topic = Window.partitionBy(c.SNAPSHOT_ID, c.CLUSTER, c.TOPIC, ATTRIBUTE)
-    altered = F.col(c.ALTERED) if c.ALTERED in definitions.columns else F.lit("")
-    first = F.min_by(VALUE, F.struct(altered, F.col(c.QMGR))).over(of_topic)
+    first = F.min_by(VALUE, F.struct(c.ALTERED, c.QMGR)).over(of_topic)
     differing = by_attribute.select(
         "*",
         first.alias("first"),
@@ -125,7 +125,7 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
     return differing.withColumn(CODE, code).select(*TOPIC_CONFLICTS.names)
 
 
-def _compared_attributes(definitions: DataFrame) -> tuple[Column, Column]:
+def _compared_attributes() -> tuple[Column, Column]:
     """Return arrays of the names and values on which a cluster topic's definitions must agree."""
     values = {
         "TOPICSTR": F.col(c.TOPICSTR),
@@ -133,13 +133,12 @@ def _compared_attributes(definitions: DataFrame) -> tuple[Column, Column]:
         "PUB": _enabled_text(c.PUB_ENABLED),
         "SUB": _enabled_text(c.SUB_ENABLED),
         "PROXYSUB": F.col(c.PROXYSUB),
-        **{name: F.col(column) for name, column in SCOPES.items() if column in definitions.columns},
+        **{name: F.col(column) for name, column in SCOPES.items()},
     }
     return F.array(*map(F.lit, values)), F.array(*values.values())
 
 
 def _enabled_text(flag: str) -> Column:
-    """Convert a boolean column to MQ's ENABLED or DISABLED."""
     return F.when(F.col(flag), "ENABLED").otherwise("DISABLED")
 
 
@@ -182,7 +181,6 @@ class TopicCost:
     channels: dict[str, TotalAndPeak]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the topic's entry in `clwl topics --json`."""
         names = ("cluster", "topic", "topicstr", "clroute", "members", "hosts", "subscribers")
         return {name: getattr(self, name) for name in (*names, "strings")} | {
             route: {
@@ -242,7 +240,9 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
     members = _cluster_members(channels)
     topics = _effective_topics(definitions)
     hosts = definitions.select(*_TOPIC_KEY, c.QMGR, F.lit(True).alias(IS_HOST))
-    string_counts = _string_counts(topics, members, subscriptions)
+    # STAYS marks a subscription that SUBSCOPE(QMGR) keeps local, and that therefore has no proxy.
+    strings = _subscribed_strings(topics, members, subscriptions).where(~F.col(STAYS))
+    string_counts = strings.groupBy(*_TOPIC_KEY, c.QMGR).agg(F.count(F.lit(1)).alias(SUBSCRIBED))
     size = Window.partitionBy(*_CLUSTER_KEY)
     of_topic = Window.partitionBy(*_TOPIC_KEY)
     # With PROXYSUB(FORCE), each queue manager subscribes to exactly one wildcard.
@@ -271,7 +271,6 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
 
 
 def total_topic_costs(costs: DataFrame) -> list[TopicCost]:
-    """Sum the proxy subscriptions and channels of each cluster topic over its queue managers."""
     sums = {name: (F.sum(name), F.max(name)) for name in _SUMMED}
     rows = (
         costs.groupBy(c.CLUSTER, c.TOPIC, c.TOPICSTR, c.CLROUTE, MEMBERS)
@@ -316,13 +315,8 @@ def _effective_topics(definitions: DataFrame) -> DataFrame:
     """
     hosted = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
     route = F.when(F.bool_or(hosted), ClusterRoute.TOPICHOST.value)
-    # A topology may lack the columns for SUBSCOPE and WILDCARD.
-    is_local = F.lit(False)
-    if c.SUB_SCOPE in definitions.columns:
-        is_local = F.col(c.SUB_SCOPE) == Reach.QMGR.value
-    blocks = F.lit(False)
-    if c.WILDCARD in definitions.columns:
-        blocks = F.col(c.WILDCARD).eqNullSafe(WildcardOperation.BLOCK.value)
+    is_local = F.col(c.SUB_SCOPE) == Reach.QMGR.value
+    blocks = F.col(c.WILDCARD).eqNullSafe(WildcardOperation.BLOCK.value)
     return definitions.groupBy(*_TOPIC_KEY).agg(
         F.bool_or(blocks).alias(_BLOCKS),
         F.min(c.TOPICSTR).alias(c.TOPICSTR),
@@ -330,16 +324,6 @@ def _effective_topics(definitions: DataFrame) -> DataFrame:
         F.bool_or(F.col(c.PROXYSUB) == ProxySub.FORCE.value).alias(FORCED),
         F.bool_or(is_local).alias(_HAS_LOCAL_SCOPE),
     )
-
-
-def _string_counts(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
-    """Count the distinct topic strings that each queue manager sends proxy subscriptions for.
-
-    Grain: one row per (snapshot_id, cluster, topic, qmgr) that has any.
-    """
-    # STAYS marks a subscription that SUBSCOPE(QMGR) keeps local, and that therefore has no proxy.
-    strings = _subscribed_strings(topics, members, subscriptions).where(~F.col(STAYS))
-    return strings.groupBy(*_TOPIC_KEY, c.QMGR).agg(F.count(F.lit(1)).alias(SUBSCRIBED))
 
 
 def _subscribed_strings(
@@ -353,14 +337,11 @@ def _subscribed_strings(
     Grain: one row per (snapshot_id, cluster, topic, qmgr, topic string).
     """
     is_user = F.coalesce(c.SUBTYPE, F.lit(SubType.USER.value)) == SubType.USER.value
-    scope = F.lit(None).cast("string")
-    if c.SUB_SCOPE in subscriptions.columns:
-        scope = F.col(c.SUB_SCOPE)
     # `goes` is true if a subscription to the string has SUBSCOPE(ALL). `follows` is true if one has
     # no scope of its own, and so takes the topic's.
     strings = (
         subscriptions.where(is_user)
-        .withColumns({**_pattern_columns(subscriptions), "scope": scope})
+        .withColumns({**_pattern_columns(), "scope": F.col(c.SUB_SCOPE)})
         .groupBy(c.SNAPSHOT_ID, c.QMGR, PATTERN, c.WSCHEMA)
         .agg(
             F.bool_or(F.coalesce(F.col("scope") == Reach.ALL.value, F.lit(False))).alias("goes"),
@@ -388,16 +369,13 @@ def _subscribed_strings(
     )
 
 
-def _pattern_columns(subscriptions: DataFrame) -> dict[str, Column]:
+def _pattern_columns() -> dict[str, Column]:
     """Return expressions for a subscription's topic string and wildcard schema, with defaults."""
-    has_schema = c.WSCHEMA in subscriptions.columns
-    schema = F.col(c.WSCHEMA) if has_schema else F.lit(None).cast("string")
     default = F.lit(WildcardSchema.TOPIC.value)
-    return {PATTERN: F.coalesce(c.TOPICSTR, F.lit("")), c.WSCHEMA: F.coalesce(schema, default)}
+    return {PATTERN: F.coalesce(c.TOPICSTR, F.lit("")), c.WSCHEMA: F.coalesce(c.WSCHEMA, default)}
 
 
 def _cluster_members(channels: DataFrame) -> DataFrame:
-    """Return the distinct (snapshot_id, cluster, qmgr) of cluster channels."""
     shared = channels.where(F.col(c.CLUSTER) != "")
     return shared.select(*_CLUSTER_KEY, c.QMGR).distinct()
 
@@ -423,7 +401,8 @@ def topic_scopes(
     )
     sizes = members.groupBy(*_CLUSTER_KEY).agg(F.count(F.lit(1)).alias(MEMBERS))
     scopes = [
-        _defined_scope(definitions, column).alias(column) for column in (c.PUB_SCOPE, c.SUB_SCOPE)
+        F.concat_ws(" and ", F.sort_array(F.collect_set(scope))).alias(scope)
+        for scope in SCOPES.values()
     ]
     host_counts = hosts.groupBy(*_TOPIC_KEY).agg(F.count(F.lit(1)).alias(_HOSTS))
 
@@ -441,7 +420,7 @@ def topic_scopes(
     )
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE, "asked", STAYS)
     more = ("saved_direct", "saved_topichost", "held")
-    return [row.asDict() for row in rows.select(*names, *more).collect()]
+    return collect_dicts(rows.select(*names, *more))
 
 
 def _saved_proxies() -> dict[str, Column]:
@@ -475,18 +454,10 @@ def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
     )
 
 
-def _defined_scope(definitions: DataFrame, scope: str) -> Column:
-    """Aggregate a topic's definitions to their distinct PUBSCOPEs or SUBSCOPEs, joined by `and`."""
-    # A topology may lack the column. `max` only turns the constant into an aggregate.
-    if scope not in definitions.columns:
-        return F.max(F.lit(AS_PARENT))
-    return F.concat_ws(" and ", F.sort_array(F.collect_set(scope)))
-
-
 def _proxy_counts(topics: DataFrame, members: DataFrame, subscriptions: DataFrame) -> DataFrame:
     """Count the snapshot's proxy subscriptions to each topic that has any, as `held`."""
     proxies = subscriptions.where(F.col(c.SUBTYPE) == SubType.PROXY.value)
-    pattern = (column.alias(name) for name, column in _pattern_columns(subscriptions).items())
+    pattern = (column.alias(name) for name, column in _pattern_columns().items())
     in_cluster = proxies.select(c.SNAPSHOT_ID, c.QMGR, *pattern).join(
         members, [c.SNAPSHOT_ID, c.QMGR]
     )
@@ -538,7 +509,6 @@ class TopicDesign:
     scopes: Sequence[Row] = ()
 
     def to_json(self) -> Row:
-        """Return the output of `clwl topics --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "topics": [topic.to_json() for topic in self.topics],
@@ -571,27 +541,21 @@ def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
     # A topic's cost depends on the topics below it, so filter only after calculating all.
     costs = checkpoint(_only_topics(topic_costs(definitions, channels, subscriptions), selected))
     topics = total_topic_costs(costs)
+    conflicts = _only_topics(find_topic_conflicts(definitions), selected)
     return TopicDesign(
         snapshot_id=snapshot_id,
         topics=topics,
-        conflicts=_collect_conflicts(definitions, selected),
+        conflicts=collect_dicts(conflicts.orderBy(*TOPIC_CONFLICTS.keys)),
         costs=_collect_costs(costs, question.qmgr),
         sizes=[topic.grown_to(size) for topic in topics for size in question.sizes],
         scopes=_only_topic_rows(topic_scopes(definitions, channels, subscriptions), selected),
     )
 
 
-def _collect_conflicts(definitions: DataFrame, selected: frozenset[_TopicName]) -> list[Row]:
-    conflicts = _only_topics(find_topic_conflicts(definitions), selected)
-    return [row.asDict() for row in conflicts.orderBy(*TOPIC_CONFLICTS.keys).collect()]
-
-
 def _collect_costs(costs: DataFrame, qmgr: str) -> list[Row]:
-    """Collect each topic's costs, the busiest queue manager first. A blank `qmgr` means all."""
     if qmgr:
         costs = costs.where(F.col(c.QMGR) == qmgr)
-    ordered = costs.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR)
-    return [row.asDict() for row in ordered.collect()]
+    return collect_dicts(costs.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR))
 
 
 def _only_topic_rows(rows: Sequence[Row], selected: frozenset[_TopicName]) -> list[Row]:
@@ -612,7 +576,6 @@ def save_topic_tables(lake: Lake, snapshot_id: str) -> None:
 
 
 def _check_question(question: TopicQuestion) -> None:
-    """Raise UsageError for an invalid topic string or cluster size."""
     if question.topic_string:
         check_topic_string(question.topic_string)
     for size in question.sizes:
@@ -646,9 +609,8 @@ def _nearest_topics(definitions: DataFrame, string: str, snapshot_id: str) -> fr
 
     Other definitions of the same topic may have different strings.
     """
-    levels = string.split("/")
-    ancestors = ["/".join(levels[: last + 1]) for last in range(len(levels))]
-    rows = definitions.where(F.col(c.TOPICSTR).isin(ancestors)).collect()
+    ancestors = list(accumulate(string.split("/"), "{}/{}".format))
+    rows = collect_dicts(definitions.where(F.col(c.TOPICSTR).isin(ancestors)))
     if not rows:
         raise UsageError(
             f"no cluster topic at or above '{string}' in snapshot {snapshot_id}, so publications "
@@ -656,18 +618,14 @@ def _nearest_topics(definitions: DataFrame, string: str, snapshot_id: str) -> fr
         )
     # All are prefixes of one string, so the last in sort order is the longest.
     longest = dict(sorted((row[c.CLUSTER], row[c.TOPICSTR]) for row in rows))
-    return frozenset(
-        _topic_name(row.asDict()) for row in rows if row[c.TOPICSTR] == longest[row[c.CLUSTER]]
-    )
+    return frozenset(_topic_name(row) for row in rows if row[c.TOPICSTR] == longest[row[c.CLUSTER]])
 
 
 def _topic_name(row: Row) -> _TopicName:
-    """Return a row's (cluster, topic object name)."""
     return row[c.CLUSTER], row[c.TOPIC]
 
 
 def _only_topics(rows: DataFrame, selected: frozenset[_TopicName]) -> DataFrame:
-    """Keep the rows of the selected topics, or all rows if none are selected."""
     if not selected:
         return rows
     matches = ((F.col(c.CLUSTER) == name) & (F.col(c.TOPIC) == topic) for name, topic in selected)

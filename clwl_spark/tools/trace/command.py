@@ -80,7 +80,6 @@ class TraceOptions(flags.PutOptions):
             raise UsageError("--reply-to-qmgr needs --reply-to, the name of the reply queue")
 
     def put(self) -> Put:
-        """Return the put to trace: its queue manager, target, bind option and message length."""
         from clwl_spark.routing.paths.model import Put
 
         names = (self.qmgr, self.object_name, self.object_qmgr)
@@ -112,7 +111,6 @@ def run(context: Context, options: TraceOptions) -> Trace:
 
 
 def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:
-    """Yield a traced put's verdict, hops and final queues for a terminal."""
     from clwl_spark.tools.trace.screen import render_trace
 
     yield render_trace(result)

@@ -15,9 +15,9 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import dispositions_table, problem_lines, verdict_lines
-from clwl_spark.cli.screen.wording import counted_or_no
+from clwl_spark.cli.screen.wording import counted_or_no, on_qmgr
 from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, Via, reason_text
-from clwl_spark.routing.paths.model import Hop, Put, RouteEnd
+from clwl_spark.routing.paths.model import Hop, RouteEnd
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.trace.trace import StreamCopy, Trace
@@ -26,15 +26,15 @@ _HEADINGS: Final = ("hop", "at", "put to", "reached by", "share", "next", "via")
 
 
 def trace_headline(trace: Trace) -> str:
-    """Return a sentence on where a put's messages end, what share is lost, and any loops."""
+    put = trace.request.place
+    target = on_qmgr(put.object_name, put.object_qmgr)
     ends = _ends_text(trace)
     # `dead_ends` has all ends other than a queue or topic. Only DEAD_END is a failed put. At the
     # others, the path could not be followed any further. Messages in a closed loop are lost too.
     dead = sum(share for ending, share in trace.dead_ends() if ending.end == End.DEAD_END)
     dead += sum(loop.share for loop in trace.chances.loops if loop.is_closed)
     unknown = sum(share for ending, share in trace.dead_ends() if ending.end != End.DEAD_END)
-    text = f"{_put_text(trace.request.place, trace.request.place.qmgr)}: {ends} in snapshot "
-    text += trace.snapshot_id
+    text = f"{put.qmgr} puts to {target}: {ends} in snapshot {trace.snapshot_id}"
     if dead > 0:
         text += f"; {dead:.1%} never reach a queue"
     if unknown > 0:
@@ -45,7 +45,6 @@ def trace_headline(trace: Trace) -> str:
 
 
 def _subscribing_qmgrs(trace: Trace) -> set[str]:
-    """Return the queue managers that have a subscriber for a traced publication."""
     # MQ sends a copy to another queue manager only if that one has a subscriber, even if the
     # snapshot does not list it. A copy that stays on its queue manager proves no such thing.
     sent_to = {
@@ -58,7 +57,6 @@ def _subscribing_qmgrs(trace: Trace) -> set[str]:
 
 
 def _ends_text(trace: Trace) -> str:
-    """Return a phrase that counts a traced put's final queues and subscribing queue managers."""
     queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
     qmgrs = _subscribing_qmgrs(trace)
     parts = []
@@ -82,7 +80,6 @@ def _is_remote_copy(ending: RouteEnd, hop: Hop) -> bool:
 
 
 def render_trace(trace: Trace) -> RenderableType:
-    """Render a trace's verdict and path, and the paths of its STREAMQ copies and replies."""
     parts: list[RenderableType] = [*verdict_lines(trace.assessment), Text(), _render_path(trace)]
     others = [(stream_copy_heading(copy), copy.trace) for copy in trace.copies]
     others += [(f"Reply from {reply.request.place.qmgr}:", reply) for reply, _ in trace.replies]
@@ -94,7 +91,6 @@ def render_trace(trace: Trace) -> RenderableType:
 
 
 def _render_path(trace: Trace) -> RenderableType:
-    """Render a traced put's hops, loops, final results, subscriptions and notes."""
     parts: list[RenderableType] = [Text(trace_headline(trace), style="bold")]
     parts.append(Padding(_hops_table(trace), (1, 0, 1, 0)))
     parts += [Text(words, style="yellow") for words in _loop_lines(trace)]
@@ -110,7 +106,6 @@ def _render_path(trace: Trace) -> RenderableType:
 
 
 def trace_cause_lines(trace: Trace) -> Iterator[str]:
-    """Yield the cause of each failure on a traced put's path, the message's fate, and the fix."""
     for ending, _ in trace.dead_ends():
         for cause in trace.findings.causes.get(ending, ()):
             yield f"{cause.reason} on {ending.qmgr}: {cause.summary}"
@@ -125,25 +120,19 @@ def trace_cause_lines(trace: Trace) -> Iterator[str]:
 
 
 def stream_copy_heading(copy: StreamCopy) -> str:
-    """Return the heading for the trace of a streaming queue's copies."""
     qmgr = copy.trace.request.place.qmgr
     return f"STREAMQ copies of {copy.queue} on {qmgr} ({copy.share:.1%} of the messages):"
 
 
-def _put_text(put: Put, qmgr: str) -> str:
-    """Return "QMGR puts to NAME", with the object queue manager if the put names one.
-
-    `qmgr` is the queue manager on which the put is made.
-    """
-    on = f" on {put.object_qmgr}" if put.object_qmgr else ""
-    return f"{qmgr} puts to {put.object_name}{on}"
-
-
 def _hops_table(trace: Trace) -> Listing:
-    """Return a table of a traced put's hops, with the share that goes to each next destination."""
     rows = []
     for hop, level, visits in zip(trace.hops, trace.levels, trace.chances.visits, strict=True):
-        labels = (str(level), hop.place.qmgr, _request_text(hop), _visits_text(visits))
+        labels = (
+            str(level),
+            hop.place.qmgr,
+            _request_text(hop),
+            f"{visits:.1%}" if isfinite(visits) else "endless",
+        )
         for line in _hop_rows(hop):
             rows.append((*labels, *line))
             labels = ("", "", "", "")  # Only a hop's first row has them.
@@ -157,11 +146,6 @@ def _request_text(hop: Hop) -> str:
     on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
     came = " (via cluster)" if hop.place.via == Via.CLUSTER else ""
     return f"{hop.place.object_name}{on}{came}"
-
-
-def _visits_text(visits: float) -> str:
-    """Format how often a message reaches a hop as a percentage, or "endless" in a closed loop."""
-    return f"{visits:.1%}" if isfinite(visits) else "endless"
 
 
 def _hop_rows(hop: Hop) -> list[tuple[str, str, str]]:
@@ -186,12 +170,11 @@ def _channels_to(hop: Hop, qmgr: str) -> str:
 
 
 def _ending_text(ending: RouteEnd) -> str:
-    """Describe where a traced message stops: a queue, subscriptions, unknown, or a reason code."""
-    on = f" on {ending.object_qmgr}" if ending.object_qmgr else ""
+    target = on_qmgr(ending.object_name, ending.object_qmgr)
     texts = {
         End.QUEUE: f"queue {ending.object_name} on {ending.qmgr}",
         End.TOPIC: f"subscriptions on {ending.qmgr}",
-        End.LEAVES: f"{ending.object_name}{on} via {ending.xmitq}, whose destination is unknown",
+        End.LEAVES: f"{target} via {ending.xmitq}, whose destination is unknown",
         End.MORE_HOPS: f"{ending.qmgr}, where the hop limit is reached",
     }
     reason = reason_text(ending.reason)
@@ -199,7 +182,6 @@ def _ending_text(ending: RouteEnd) -> str:
 
 
 def _loop_lines(trace: Trace) -> list[str]:
-    """Return a line for each routing loop, with its queue managers and share of the messages."""
     lines = []
     for loop in trace.chances.loops:
         names = [trace.hops[at].place.qmgr for at in loop.places]
@@ -209,22 +191,11 @@ def _loop_lines(trace: Trace) -> list[str]:
 
 
 def _subscriptions_table(trace: Trace) -> RenderableType:
-    """Render the subscriptions that get the publication, or a sentence that none does."""
     if not trace.subscriptions:
         return Text("No subscription in the snapshot receives this publication.", style="dim")
     rows = []
     for subscription in trace.subscriptions:
-        on = (
-            f" on {subscription.dest_qmgr}"
-            if subscription.dest_qmgr not in ("", None, subscription.qmgr)
-            else ""
-        )
-        rows.append(
-            (
-                subscription.sub_name,
-                subscription.qmgr,
-                subscription.topicstr,
-                f"{subscription.dest or 'unknown'}{on}",
-            )
-        )
+        is_remote = subscription.dest_qmgr != subscription.qmgr
+        dest = on_qmgr(subscription.dest or "unknown", subscription.dest_qmgr if is_remote else "")
+        rows.append((subscription.sub_name, subscription.qmgr, subscription.topicstr, dest))
     return Listing(("subscription", "at", "topic string", "destination"), rows)

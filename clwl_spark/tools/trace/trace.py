@@ -104,7 +104,6 @@ def _failure_causes(
 
 
 def _subscription_warnings(snapshot: Snapshot, subscription: Subscription) -> list[str]:
-    """Return the stored notes that part of a subscription's definition is not modelled."""
     caveats = snapshot.caveats.get(subscription.qmgr, ())
     key = (subscription.qmgr, "SUB", subscription.sub_name)
     return [text.removesuffix(".") for text in caveats_for(caveats, [key], ObjectType.TOPIC)]
@@ -212,7 +211,6 @@ class Trace:
         return assess(self.flow, [(reply.flow, share) for reply, share in self.replies])
 
     def to_json(self) -> Row:
-        """Return the document of `clwl trace --json`."""
         return {
             **self.assessment.to_json(),
             **self.flow.to_json(),
@@ -224,7 +222,14 @@ class Trace:
                 _dead_end_json(end, share, self.findings.causes.get(end, ()))
                 for end, share in self.dead_ends()
             ],
-            "loops": self._loops_json(),
+            "loops": [
+                {
+                    "places": [_put_json(self.hops[at].place) for at in loop.places],
+                    "share": loop.share,
+                    "is_closed": loop.is_closed,
+                }
+                for loop in self.chances.loops
+            ],
             "subscriptions": list(map(asdict, self.subscriptions)),
             "excluded_subscriptions": [subscription.to_json() for subscription in self.excluded],
             "copies": [copy.to_json() for copy in self.copies],
@@ -249,16 +254,6 @@ class Trace:
             {"qmgr": qmgr, "queue": queue, "share": shares[qmgr, queue]} for qmgr, queue in queues
         ]
 
-    def _loops_json(self) -> list[Row]:
-        return [
-            {
-                "places": [_put_json(self.hops[at].place) for at in loop.places],
-                "share": loop.share,
-                "is_closed": loop.is_closed,
-            }
-            for loop in self.chances.loops
-        ]
-
     def dead_ends(self) -> list[tuple[RouteEnd, float]]:
         """Return where messages end other than on a queue or topic, the largest share first."""
         dead = [end for end in self.ends if end.end not in (End.QUEUE, End.TOPIC)]
@@ -266,7 +261,6 @@ class Trace:
         return [(end, self.ends[end]) for end in dead]
 
     def _hop_json(self, at: int) -> Row:
-        """Return one hop of the traced put as JSON: its name resolution, routes and next hops."""
         hop = self.hops[at]
         visits = self.chances.visits[at]
         return {
@@ -302,7 +296,6 @@ class StreamCopy:
     trace: Trace
 
     def to_json(self) -> Row:
-        """Return, as JSON, a streaming queue and the trace of the copies put to its STREAMQ."""
         put = self.trace.request.place
         names = {"qmgr": put.qmgr, "queue": self.queue, "streamq": put.object_name}
         return {**names, "strmqos": self.strmqos, "share": self.share, **self.trace.to_json()}
@@ -441,21 +434,13 @@ def _ending_shares(
     return {ending: round(share, SHARE_DECIMALS) for ending, share in ends.items()}
 
 
-def _put_json(put: Put) -> Row:
-    """Return a put's queue manager, object name and object queue manager, as JSON."""
-    return {
-        "qmgr": put.qmgr,
-        "object_name": put.object_name,
-        "object_qmgr": put.object_qmgr,
-    }
+def _put_json(put: Put | RouteEnd) -> Row:
+    return {"qmgr": put.qmgr, "object_name": put.object_name, "object_qmgr": put.object_qmgr}
 
 
 def _dead_end_json(ending: RouteEnd, share: float, causes: Sequence[Finding]) -> Row:
-    """Return, as JSON, where and why a share of a put's messages fails to reach a queue."""
     return {
-        "qmgr": ending.qmgr,
-        "object_name": ending.object_name,
-        "object_qmgr": ending.object_qmgr,
+        **_put_json(ending),
         "end": ending.end.value,
         "reason": ending.reason,
         "xmitq": ending.xmitq,

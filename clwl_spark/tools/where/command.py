@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import Common, execute
+from clwl_spark.mq.text.plurals import counted
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -44,7 +45,6 @@ class WhereOptions(Options):
         return make_message_query(self.message, self.qmgr, self.at, self.since, self.backlog, zone)
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl where` reads: configuration, messages and their routes."""
         from clwl_spark.tables import ROUTED, SNAPSHOTS
 
         return TableAccess(ROUTED, needs=SNAPSHOTS.name)
@@ -57,7 +57,6 @@ class WhereResult:
     messages: Sequence[dict[str, Any]]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return each matching message with its state and hops, for `clwl where --json`."""
         return list(self.messages)
 
 
@@ -76,13 +75,12 @@ def run(context: Context, options: WhereOptions) -> WhereResult:
 
 
 def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:
-    """Yield terminal text on where each message that was looked up is, hop by hop."""
     from clwl_spark.tools.where.screen import render_message_hops
 
     yield from map(render_message_hops, result.messages)
     if more := result.messages[0]["more_matches"]:
         yield (
-            f"These are the latest matches, and {more:,} more are not shown. "
+            f"These are the latest matches, and {counted(more, 'more is', 'more are')} not shown. "
             "clwl ask puts lists all messages with their kept columns."
         )
     if any(each["hops"] and each["evidence"] == "predicted" for each in result.messages):

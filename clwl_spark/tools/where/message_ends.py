@@ -121,7 +121,6 @@ def _state_at(ending: Ending) -> MessageState:
 
 
 def _summary(ends: Sequence[EndingCount]) -> str:
-    """Say where a message or its copies end, and why."""
     if len(ends) == 1 and ends[0].messages == 1:
         ending = ends[0].ending
         text = "Its end is unknown" if ending.is_unknown else f"It is {_describe(ending)}"
@@ -137,7 +136,6 @@ def _summary(ends: Sequence[EndingCount]) -> str:
 
 
 def _describe(ending: Ending) -> str:
-    """Return an ending's phrase, with the queue on which a dead letter lies."""
     if ending.disposition == Disposition.DEAD_LETTERED and ending.queue:
         return f"{ending.phrase}, and lies on {ending.queue}"
     return ending.phrase

@@ -6,7 +6,7 @@ puts share one only if none of these values tells them apart.
 """
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -22,8 +22,11 @@ from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
-from clwl_spark.tools.where.own_values import PutKey
+from clwl_spark.tables.timestamps import (
+    format_micros,
+    to_epoch_micros,
+)
+from clwl_spark.tools.where.own_values import PutKey, in_turn
 
 _DIGITS: Final = 16
 _KEY: Final = re.compile(rf"(.*)@(\d{{4}}-[\d:.T-]+Z)@([0-9a-f]{{{_DIGITS}}})", re.DOTALL)
@@ -49,7 +52,7 @@ class MessageKey(NamedTuple):
             return None
 
     def __str__(self) -> str:
-        return f"{self.qmgr}@{format_timestamp(from_epoch_micros(self.put_time))}@{self.digest}"
+        return f"{self.qmgr}@{format_micros(self.put_time)}@{self.digest}"
 
 
 def puts_with_key(lake: Lake, key: MessageKey) -> DataFrame:
@@ -80,13 +83,7 @@ def read_keys(lake: Lake, puts: Sequence[PutKey]) -> list[str | None]:
         qmgr, put_seq, message_id, time, digest, _ = row.values()
         keys[PutKey(qmgr, put_seq, message_id, time)].append(str(MessageKey(qmgr, time, digest)))
 
-    turns = Counter[PutKey]()
-    result: list[str | None] = []
-    for put in puts:
-        own = keys[put]
-        result.append(own[turns[put] % len(own)] if own else None)
-        turns[put] += 1
-    return result
+    return [*in_turn(puts, keys)]
 
 
 def _digest(lake: Lake) -> Column:

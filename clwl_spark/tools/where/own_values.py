@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC
 from functools import reduce
+from itertools import cycle
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -42,7 +43,6 @@ class PutKey(NamedTuple):
 
     @classmethod
     def of(cls, row: Row) -> "PutKey":
-        """Return the key of a row of `messages`, `outcomes` or `hops`."""
         message_id = row[c.MESSAGE_ID]
         put_time = row[c.PUT_TIME]
         return cls(
@@ -151,25 +151,25 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
     repeated = _values_of_repeats(lake, wanted)
 
     kept = []
-    for put, own_text in _texts_in_turn(puts, values_by_put):
+    for put, own_text in zip(puts, in_turn(puts, values_by_put), strict=True):
         repeat_text = repeated.get(put._replace(put_seq=None), "")
-        kept.append(_named_values(names, _parse(repeat_text) | _parse(own_text)))
+        kept.append(
+            {
+                name: (_parse(repeat_text) | _parse(own_text or "")).get(name.lower())
+                for name in names
+            }
+        )
     return kept
 
 
-def _texts_in_turn(
-    puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]
-) -> Iterator[tuple[PutKey, str]]:
-    """Pair each put with the JSON text of its kept values, which is blank if it has none.
+def in_turn(puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]) -> Iterator[str | None]:
+    """Return a text for each put; None if it has none.
 
     Several messages can have the same key. The first such put then gets the key's first text, the
     second put the second text, and so on, so that all of the values are shown.
     """
-    turns: dict[PutKey, int] = defaultdict(int)
-    for put in puts:
-        texts = texts_by_put.get(put, [""])
-        yield put, texts[turns[put] % len(texts)]
-        turns[put] += 1
+    turns = {put: cycle(texts) for put, texts in texts_by_put.items()}
+    return (next(turns[put]) if put in turns else None for put in puts)
 
 
 def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:
@@ -182,11 +182,6 @@ def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:
     return {
         put._replace(put_seq=None): texts[0] for put, texts in repeats.items() if put.message_id
     }
-
-
-def _named_values(names: Sequence[str], values: dict[str, str]) -> dict[str, str | None]:
-    """Return the value of each kept column. Their keys in `values` are in lower case."""
-    return {name: values.get(name.lower()) for name in names}
 
 
 def _values_by_put(wanted: DataFrame, rows: DataFrame) -> dict[PutKey, list[str]]:

@@ -35,7 +35,6 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
 
 
 def _recorded_route_line(message: Mapping[str, Any]) -> Text:
-    """Return the route that MQ recorded, as a warning if the simulated one differs."""
     route = ", ".join(map(_recorded_step_text, message[c.RECORDED_ROUTE]))
     line = f"  MQ recorded: {route}."
     if not message["differs_from_record"]:
@@ -68,7 +67,6 @@ def _hop_details(hop: Mapping[str, Any]) -> Iterator[Text]:
 
 
 def _ending_lines(message: Mapping[str, Any]) -> Iterator[Text]:
-    """Yield how a message ends, and whether MQ's records confirmed or corrected the prediction."""
     evidence = message.get(EVIDENCE, Evidence.PREDICTED)
     basis = "predicted" if evidence == Evidence.PREDICTED else f"{evidence} by MQ's records"
     for disposition in message.get("dispositions", ()):

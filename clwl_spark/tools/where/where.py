@@ -21,17 +21,18 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
 from functools import reduce
-from itertools import groupby
-from operator import and_, itemgetter
+from operator import itemgetter
 from typing import Any, Final
 
 from pyspark.sql import Column
 from pyspark.sql import functions as F
 
+from clwl_spark.cli.screen.wording import on_qmgr
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.counts.later_plans import replan_hops
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import (
     DAILY_HOPS,
     STATUS_TIERS,
@@ -47,9 +48,10 @@ from clwl_spark.routing.paths.failure_findings import put_failures
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, pick, without_nulls
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     HOPS,
@@ -73,7 +75,12 @@ from clwl_spark.tables.backlogs import (
     WaitEnd,
 )
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    format_micros,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 from clwl_spark.tables.waiting import DUPLICATE, MESSAGE_KEY, WaitingBy
 from clwl_spark.time_options import TimeOption, option_micros, optional_micros
 from clwl_spark.tools.explain.caveats import OBJECT_CHECKS, channels_serving_put, collect_caveats
@@ -164,9 +171,8 @@ class MessageQuery:
         # A queue manager by itself identifies no message, so such a query matches nothing.
         is_identified = self.message_id is not None or self.put_seq is not None
         condition = F.lit(is_identified)
-        for name, value in tests.items():
-            if value is not None:
-                condition = condition & (F.col(name) == F.lit(value))
+        for name, value in without_nulls(tests).items():
+            condition &= F.col(name) == F.lit(value)
         if self.put_time is not None:
             condition &= F.col(c.PUT_TIME) == F.lit(from_epoch_micros(self.put_time))
         return condition
@@ -175,8 +181,7 @@ class MessageQuery:
         """Format the identifier as `QM:PUT_SEQ`, as it was given, or as a hexadecimal MsgId."""
         if self.put_seq is not None:
             return f"{self.qmgr}:{self.put_seq}"
-        name = self.text or (self.message_id or b"").hex().upper()
-        return name + (f" on {self.qmgr}" if self.qmgr else "")
+        return on_qmgr(self.text or (self.message_id or b"").hex().upper(), self.qmgr)
 
 
 def make_message_query(
@@ -333,7 +338,6 @@ def _continues_at_next_hop(hop: MessageHop, hops: Sequence[MessageHop]) -> bool:
 
 
 def _state_text(hop: MessageHop) -> str:
-    """Return a clause that says where the message is at this hop."""
     row = hop.row
     if hop.state == MessageState.WAITS:
         channel = row[c.CHANNEL] or row[WAIT_CHANNEL]
@@ -351,7 +355,6 @@ def _state_text(hop: MessageHop) -> str:
 
 
 def _failure_text(hop: MessageHop) -> str:
-    """Return a clause that says why the message was rejected or its put failed."""
     row = hop.row
     if hop.state == MessageState.REJECTED:
         return f"it was rejected on {row[c.QMGR]}: {row[c.ERROR]}"
@@ -361,21 +364,18 @@ def _failure_text(hop: MessageHop) -> str:
 
 
 def _remote_target_text(hop: MessageHop) -> str:
-    """Return a phrase that names the queue or subscribers that a sent message is for."""
     if hop.topic_string is not None:
         return f"for its subscribers to {hop.topic_string}"
     return f"for {hop.row[c.DEST_OBJECT]}"
 
 
 def _local_target_text(hop: MessageHop) -> str:
-    """Return a phrase that names the local queue or subscribers that received the message."""
     if hop.topic_string is not None:
         return f"with the subscribers to {hop.topic_string}"
     return f"on the queue {hop.row[c.DEST_OBJECT]}"
 
 
 def _describe_route(hop: MessageHop) -> str:
-    """Say where a message goes from one queue manager, and how many routes it had."""
     row = hop.row
     if hop.state == MessageState.REJECTED:
         return f"rejected with {row[c.ERROR]}"
@@ -406,7 +406,7 @@ def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
 
     `move` has its original route, and `row` its current one.
     """
-    at = format_timestamp(from_epoch_micros(move.at))
+    at = format_micros(move.at)
     if (move.qmgr, move.channel) == (row[c.DEST_QMGR], row[c.CHANNEL]):
         return f"reallocated at {at} to the same route"
     by = f" via {move.channel}" if move.channel else ""
@@ -414,7 +414,6 @@ def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
 
 
 def _explain_state(hop: MessageHop) -> str:
-    """Say why a message counts as waiting, sent, arrived or failed on one queue manager."""
     text = _STATE_EXPLANATIONS.get(hop.state)
     if text is not None:
         moved = hop.moved if hop.state == MessageState.ARRIVED else None
@@ -463,9 +462,9 @@ def _explain_backlog(hop: MessageHop) -> str:
 def _explain_by_count(hop: MessageHop, unsent: int) -> str:
     """Compare the message's place among its channel's messages with the number left to send."""
     if hop.waits.by == WaitingBy.BACKLOG:
-        backlog = f"the last {unsent:,} messages are waiting"
+        backlog = f"the last {counted(unsent, 'message is', 'messages are')} waiting"
     else:
-        backlog = f"{hop.row[c.CHANNEL]} had {unsent:,} messages left to send"
+        backlog = f"{hop.row[c.CHANNEL]} had {counted(unsent, 'message')} left to send"
     text = f"{backlog}, and this one is number {hop.rank:,} from the end"
     if unsent > hop.channel_total:
         text += f"; the lake has only {hop.channel_total:,} of them"
@@ -474,7 +473,7 @@ def _explain_by_count(hop: MessageHop, unsent: int) -> str:
 
 def _explain_by_time(hop: MessageHop, put_from: int) -> str:
     """Compare the message's put time with the time from which its channel's messages wait."""
-    since = format_timestamp(from_epoch_micros(put_from))
+    since = format_micros(put_from)
     if hop.waits.by == WaitingBy.SINCE:
         backlog = f"messages put since {since} are waiting"
     else:
@@ -498,8 +497,7 @@ def _with_unreached_hops(
     has_left_stored_path = is_corrected or any(leg[REACHED_AT] for leg in legs)
     if not has_left_stored_path:
         rows += _merge_stored_hops(lake, legs)
-    rows.sort(key=itemgetter(HOP))
-    return {number: list(group) for number, group in groupby(rows, itemgetter(HOP))}
+    return group_by(sorted(rows, key=itemgetter(HOP)), itemgetter(HOP))
 
 
 def _merge_stored_hops(lake: Lake, legs: Sequence[Row]) -> list[Row]:
@@ -549,7 +547,7 @@ def _applies_at(leg: Row, at: int) -> bool:
 
 def _is_row_of(put: Row) -> Column:
     """Return a filter for the rows with a put's qmgr, put_seq, message_id and put_time."""
-    values = {name: put[name] for name in _KEY} | {c.PUT_TIME: put[c.PUT_TIME].astimezone(UTC)}
+    values = pick(put, _KEY) | {c.PUT_TIME: put[c.PUT_TIME].astimezone(UTC)}
     tests = (F.col(name).eqNullSafe(F.lit(value)) for name, value in values.items())
     return reduce(Column.__and__, tests)
 
@@ -566,7 +564,6 @@ def _is_reached_from(
     return any(not hop.row[c.CHANNEL] or hop.row[c.DEST_QMGR] == row[c.QMGR] for hop in matching)
 
 
-_Key = tuple[str, int, bytes | None, datetime]
 _ROUTE_COLUMNS: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
 _CANDIDATE_COLUMNS: Final = (*_ROUTE_COLUMNS, c.IS_LOCAL, c.STATUS, c.ELIMINATED_BY)
 _PUT_COLUMNS: Final = (c.MESSAGE_ID, c.PUT_TIME, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)
@@ -618,7 +615,9 @@ def _locate(lake: Lake, query: MessageQuery, rule_set: RuleSet) -> list[Row]:
     The `messages` table does not record what was routed, so it is searched only if no routed or
     rejected message matches.
     """
-    routed = _group_by_message(_read_legs(lake, query)).values()
+    # SENDER is where the message was first put. A leg's `qmgr` is that of its hop.
+    message_of = itemgetter(SENDER, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
+    routed = group_by(_read_legs(lake, query), message_of).values()
     documents = [_message_document(_HopLocator(lake, query, rule_set), legs) for legs in routed]
     documents += _rejected_documents(lake, query)
     return documents or _unrouted_documents(lake, query)
@@ -644,33 +643,21 @@ def _queries_for_value(lake: Lake, wanted: MessageQuery) -> tuple[list[MessageQu
 def _is_listed(query: MessageQuery, documents: Iterable[Row]) -> bool:
     """Return whether a result already describes the message that a query identifies."""
     message_id = query.message_id and query.message_id.hex().upper()
-    put_time = query.put_time and format_timestamp(from_epoch_micros(query.put_time))
+    put_time = query.put_time and format_micros(query.put_time)
     key = (query.qmgr, query.put_seq, message_id, put_time)
     return key in map(itemgetter(*_KEY, c.PUT_TIME), documents)
 
 
 def _read_legs(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Read the matching messages' routes on all hops."""
     # Every routed message has a row in `outcomes`, so this cheap test can save the larger query.
     if lake.read_or_empty(OUTCOMES.name).where(query.condition).isEmpty():
         return []
     legs = with_puts(lake, routed_legs(lake, query.condition, with_copies=False))
     # XMITQ_ORDER starts with `turn`, a column that these rows do not have.
-    return [row.asDict() for row in legs.orderBy(HOP, c.QMGR, *XMITQ_ORDER[1:]).collect()]
-
-
-def _group_by_message(rows: Iterable[Row]) -> dict[_Key, list[Row]]:
-    """Group routed rows by message: (qmgr, put_seq, message_id, put_time)."""
-    by_message: dict[_Key, list[Row]] = {}
-    for row in rows:
-        # SENDER is where the message was first put. A leg's `qmgr` is that of its hop.
-        key = (row[SENDER], row[c.PUT_SEQ], row[c.MESSAGE_ID], row[c.PUT_TIME])
-        by_message.setdefault(key, []).append(row)
-    return by_message
+    return collect_dicts(legs.orderBy(HOP, c.QMGR, *XMITQ_ORDER[1:]))
 
 
 def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
-    """Follow one routed message over all hops, and build the JSON that says where it is."""
     lake = locator.lake
     query = locator.query
     # PREDICTED_PATH_ID is set only if MQ's records changed the message's path.
@@ -682,7 +669,7 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     recorded = [hop._asdict() for hop in parse_record(record or "")]
     return {
         **_put_fields(lake, put),
-        "at": format_timestamp(from_epoch_micros(query.at)),
+        "at": format_micros(query.at),
         "state": _overall_state(hops).value,
         "summary": summarize_hops(hops),
         EVIDENCE: _value_of(lake, RECORDED_RESULTS, EVIDENCE, put) or Evidence.PREDICTED.value,
@@ -727,7 +714,6 @@ def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) ->
 
 
 def _put_fields(lake: Lake, row: Row) -> Row:
-    """Return the JSON fields that describe a message's put."""
     key = PutKey.of(row)
     (kept,) = read_kept_values(lake, [key])
     (lasting_key,) = read_keys(lake, [key])
@@ -739,29 +725,25 @@ def _put_fields(lake: Lake, row: Row) -> Row:
         "own_message_id": own_message_id(key.message_id),
         "kept": kept,
         c.PUT_TIME: row[c.PUT_TIME] and format_timestamp(row[c.PUT_TIME]),
-        c.OBJECT_TYPE: row[c.OBJECT_TYPE],
-        c.OBJECT_NAME: row[c.OBJECT_NAME],
-        c.OBJECT_QMGR: row[c.OBJECT_QMGR],
+        **pick(row, (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)),
     }
 
 
 def _hop_document(hop: MessageHop) -> Row:
-    """Build the JSON for a message's route and state on one queue manager, for `clwl where`."""
     names = (
         c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.OBJECT_QMGR, c.SNAPSHOT_ID, c.REASON, c.DEST_QMGR,
         c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL, c.BOUND,
     )  # fmt: skip
-    route = {name: hop.row[name] for name in names}
+    route = pick(hop.row, names)
     if hop.number > 1 and AT_SEQ in hop.row:  # A later hop has its own number where it is put.
         route[c.PUT_SEQ] = hop.row[AT_SEQ]
-    moved = hop.moved
     return {
         HOP: hop.number,
         **route,
         c.ROUTE_SOURCE: hop.row.get(c.ROUTE_SOURCE) or RouteSource.SIMULATED.value,
         "chosen_from": list(map(dict, hop.routes)),
         "candidates": list(hop.candidates),
-        **_move_fields(moved),
+        **_move_fields(hop.moved),
         "way": _describe_route(hop),
         "state": hop.state.value,
         "why": _explain_state(hop),
@@ -772,17 +754,15 @@ def _hop_document(hop: MessageHop) -> Row:
 
 
 def _move_fields(move: MessageMove | None) -> Row:
-    """Return the JSON fields that say when a message was reallocated, and from which route."""
     if move is None:
         return {MOVED_AT: None, "moved_from": None}
     return {
-        MOVED_AT: format_timestamp(from_epoch_micros(move.at)),
+        MOVED_AT: format_micros(move.at),
         "moved_from": {c.DEST_QMGR: move.qmgr, c.CHANNEL: move.channel},
     }
 
 
 def _last_move(row: Mapping[str, Any]) -> MessageMove | None:
-    """Return when a message was last reallocated and its original route; None if it never was."""
     return None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
@@ -797,7 +777,6 @@ _STATES_BY_URGENCY: Final = (
 
 
 def _overall_state(hops: Sequence[MessageHop]) -> MessageState:
-    """Return the most urgent state, such as waiting or failed, of a message's hops and copies."""
     states = {hop.state for hop in hops}
     return next(
         (state for state in _STATES_BY_URGENCY if state in states), MessageState.NOT_PUT_YET
@@ -846,7 +825,7 @@ class _HopLocator:
         """Return a put's candidates, each with `why` it was eliminated. The routes come first."""
         reasons = elimination_reasons(candidates, plan[c.QMGR], plan[c.VIA], self.rules.algorithm)
         verdicts = [
-            {name: candidate[name] for name in _CANDIDATE_COLUMNS} | {"why": reason}
+            pick(candidate, _CANDIDATE_COLUMNS) | {"why": reason}
             for candidate, reason in zip(candidates, reasons, strict=True)
         ]
         return sorted(
@@ -854,7 +833,6 @@ class _HopLocator:
         )
 
     def _with_queue_state(self, hop: MessageHop) -> MessageHop:
-        """Determine the state of a message that is put to a transmission queue."""
         row = hop.row
         at = self.query.at
         # The message was refused because the transmission queue was full.
@@ -874,7 +852,6 @@ class _HopLocator:
         )
 
     def _stored_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        """Read the stored route plan and candidate destinations of a message's first hop."""
         plans = self.lake.rows(ROUTE_PLANS.name, c.PLAN_ID, [row[c.PLAN_ID]])
         candidates = self.lake.rows(ROUTE_CANDIDATES.name, c.PLAN_ID, [row[c.PLAN_ID]])
         return plans, candidates
@@ -909,7 +886,6 @@ class _HopLocator:
     def _planned_put(
         self, hop: MessageHop, snapshot: Snapshot, plan: Row, candidates: list[Row]
     ) -> PlannedPut:
-        """Describe a hop's put for the failure checks: its route, and how the message came here."""
         row = hop.row
         has_route = row[c.CHANNEL] or row[c.IS_LOCAL]
         before = [earlier for earlier, to in self.sent if to == row[c.QMGR]]
@@ -963,9 +939,8 @@ class _HopLocator:
         at = self.query.at
         channel = senders_frame(self.lake.spark, [(row[c.QMGR], row[c.CHANNEL])])
         rows = outcomes_on_channels(self.lake, channel, at).where(F.col(PUT_AT) <= at)
-        is_message = reduce(
-            and_, (F.col(column) == row[column] for column in (c.PUT_SEQ, MESSAGE_KEY))
-        )
+        is_message = F.col(c.PUT_SEQ) == row[c.PUT_SEQ]
+        is_message &= F.col(MESSAGE_KEY) == row[MESSAGE_KEY]
         # DUPLICATE numbers identical messages. They are interchangeable, so the lowest rank among
         # those up to this one's number is taken.
         is_message &= F.col(DUPLICATE) <= row[DUPLICATE]
@@ -976,7 +951,6 @@ class _HopLocator:
 
 
 def _channels_used_by(puts: Sequence[PlannedPut]) -> list[str]:
-    """Return the channels of the puts' routes, and then those that serve their XMITQs."""
     channels = [route[c.CHANNEL] for put in puts for route in put.routes]
     for put in puts:
         channels += channels_serving_put(put)
@@ -995,15 +969,10 @@ def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:
     choice = next(
         (route[c.CHOICE] for route in routes if route[c.DEST_QMGR] == row[c.DEST_QMGR]), 0
     )
-    return [
-        {name: route[name] for name in _ROUTE_COLUMNS}
-        for route in routes
-        if route[c.CHOICE] == choice
-    ]
+    return [pick(route, _ROUTE_COLUMNS) for route in routes if route[c.CHOICE] == choice]
 
 
 def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Return the `clwl where` JSON, with the error, of each matching message that was rejected."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name).where(query.condition)
     return [
         _document_without_hops(
@@ -1014,7 +983,6 @@ def _rejected_documents(lake: Lake, query: MessageQuery) -> list[Row]:
 
 
 def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
-    """Return the `clwl where` JSON of each matching message that is loaded but not routed yet."""
     messages = lake.read_or_empty(MESSAGES.name).where(query.condition)
     route = shlex.join(["clwl", "route", lake.option, lake.root, "--hops", str(DAILY_HOPS)])
     sentence = f"It is in the messages table but has not been routed yet. Run `{route}`."
@@ -1026,6 +994,5 @@ def _unrouted_documents(lake: Lake, query: MessageQuery) -> list[Row]:
 
 
 def _document_without_hops(lake: Lake, row: Row, state: MessageState, sentence: str) -> Row:
-    """Build the `clwl where` JSON of a message that has no route: rejected or not routed yet."""
     put = _put_fields(lake, row)
     return {**put, "at": None, "state": state.value, "summary": sentence, "hops": []}

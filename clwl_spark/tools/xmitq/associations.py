@@ -19,8 +19,11 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm import transmit
+from clwl_spark.mq.text.lists import and_more
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ChannelType
 from clwl_spark.routing.planning.facts import sender_attributes, transmission_queues
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -88,11 +91,6 @@ def _is_default_xmitq(queue: str) -> bool:
     return queue.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}.")
 
 
-def _is_dynamic_xmitq(queue: str, channel: str) -> bool:
-    """Return whether this is the queue that DEFCLXQ(CHANNEL) creates for the channel."""
-    return queue == f"{SYSTEM_CLUSTER_TRANSMIT}.{channel}"
-
-
 def switch_cause(
     current: CurrentXmitq, next_queue: str, matches: Sequence[Match]
 ) -> SwitchCause | None:
@@ -127,7 +125,6 @@ def switch_cause(
 def _describe_cause(
     cause: SwitchCause, current: CurrentXmitq, next_queue: str, defclxq: str
 ) -> str:
-    """Say what change makes a channel switch transmission queue, with its number in IBM's list."""
     queue = current.queue
     was = f", which was CLCHNAME({current.clchname_before})," if current.clchname_before else ""
     texts = {
@@ -149,7 +146,6 @@ def _describe_cause(
 
 
 def backlog_text(current: CurrentXmitq) -> str:
-    """Say how many messages a channel has on its old xmitq, and what a switch does with them."""
     queue = current.queue
     backlog = current.backlog
     if current.is_gone:
@@ -162,16 +158,8 @@ def backlog_text(current: CurrentXmitq) -> str:
     if backlog == 0:
         return f"{queue} holds no messages for the channel, so there are none to move."
     return (
-        f"{queue} still holds {backlog:,} message{'s' * (backlog != 1)} for the channel. At the "
+        f"{queue} still holds {counted(backlog, 'message')} for the channel. At the "
         "next start, the backlog is moved in order before new messages go to the new queue."
-    )
-
-
-def _describe_dynamic_queue(queue: str) -> str:
-    """Say how the queue manager creates a channel's own transmission queue."""
-    return (
-        f"{queue} is a permanent dynamic queue, created from {MODEL_QUEUE} when the channel first "
-        "needs it"
     )
 
 
@@ -180,7 +168,6 @@ _ChannelKey = tuple[str, str]
 
 
 def _observer_frame(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame:
-    """Return a DataFrame with the single row (snapshot_id, viewer) for a queue manager."""
     row = [(snapshot_id, qmgr)]
     return frame_from_rows(lake.spark, row, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
 
@@ -188,7 +175,6 @@ def _observer_frame(lake: TableSource, qmgr: str, snapshot_id: str) -> DataFrame
 def _read_xmitq_config(
     view_key: DataFrame, topology: TopologyFrames
 ) -> transmit.TransmissionQueues:
-    """Collect one queue manager's DEFCLXQ, CLCHNAME definitions and current associations."""
     return transmission_queues(
         sender_attributes(view_key, topology).collect()[0].asDict(recursive=True)
     )
@@ -200,9 +186,8 @@ def _current_xmitqs(
     topology: TopologyFrames,
     queues: transmit.TransmissionQueues,
 ) -> dict[_ChannelKey, CurrentXmitq]:
-    """Return each channel's current transmission queue, by (channel, remote queue manager)."""
     snapshot_id, qmgr = view_key.collect()[0]
-    in_use = {channel: queue for channel, queue in queues.current.items() if queue}
+    in_use = without_empty(queues.current)
     backlogs = _backlogs(lake, snapshot_id, qmgr)
     clchnames = dict(queues.definitions)
     before = _clchnames_before(lake, snapshot_id, qmgr)
@@ -240,7 +225,6 @@ def _deleted_xmitqs(
 
 
 def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> bool:
-    """Return whether the snapshot has a CLUSRCVR definition of the queue manager."""
     return not local_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
@@ -278,7 +262,7 @@ class MessageChannel:
         """Return a warning that this sender or server channel shares an XMITQ with CLUSSDRs."""
         names = sorted(set(cluster_senders))
         # Name the first cluster-sender, and count any others.
-        others = f" and {len(names) - 1} more" if names[1:] else ""
+        others = and_more(len(names) - 1)
         return (
             f"{self.channel} (CHLTYPE({self.chltype})) uses {self.xmitq}, the transmission queue "
             f"of cluster-sender channel {names[0]}{others}. It would take messages meant for other "
@@ -288,7 +272,6 @@ class MessageChannel:
         )
 
     def to_json(self, cluster_sender: str) -> dict[str, Any]:
-        """Return an element of a cluster-sender's `message_channels` in `clwl xmitq --json`."""
         return {
             c.CHANNEL: self.channel,
             c.CHLTYPE: self.chltype,
@@ -299,7 +282,6 @@ class MessageChannel:
 
 
 def _read_message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
-    """Read a queue manager's channels that have an XMITQ, sorted by name."""
     rows = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != "")
     )
@@ -360,8 +342,13 @@ class Association:
         """A text that says which CLCHNAME or DEFCLXQ selects the channel's next xmitq."""
         if not self.matches:
             text = f"no CLCHNAME matches, and DEFCLXQ is {self.defclxq}"
-            dynamic = _is_dynamic_xmitq(self.next, self.channel)
-            return f"{text}; {_describe_dynamic_queue(self.next)}" if dynamic else text
+            # DEFCLXQ(CHANNEL) gives each channel a queue with its name.
+            if self.next == f"{SYSTEM_CLUSTER_TRANSMIT}.{self.channel}":
+                text += (
+                    f"; {self.next} is a permanent dynamic queue, created from {MODEL_QUEUE} when "
+                    "the channel first needs it"
+                )
+            return text
         queue, clchname = self.matches[0]
         text = f"CLCHNAME({clchname}) of {queue} {_describe_match(clchname)}"
         if not self.overlap:
@@ -374,7 +361,7 @@ class Association:
     @property
     def cause(self) -> SwitchCause | None:
         """The change that makes the channel switch xmitq at its next start, or None."""
-        return switch_cause(self.present, self.next, self.matches) if self.pending else None
+        return switch_cause(self.present, self.next, self.matches)
 
     @property
     def text(self) -> str | None:
@@ -390,7 +377,6 @@ class Association:
         )
 
     def to_json(self) -> dict[str, Any]:
-        """Return one channel's entry in `clwl xmitq --json`."""
         return {
             c.CHANNEL: self.channel,
             c.REMOTE_QMGR: self.remote_qmgr,
@@ -448,7 +434,6 @@ def _make_association(
     queues: transmit.TransmissionQueues,
     current: Mapping[_ChannelKey, CurrentXmitq],
 ) -> Association:
-    """Combine a CLUSSDR's current and next transmission queue with the CLCHNAMEs that match it."""
     return Association(
         channel,
         remote_qmgr,
@@ -461,7 +446,6 @@ def _make_association(
 
 
 def _describe_match(clchname: str) -> str:
-    """Say how a CLCHNAME matches: exactly, or with which kind of wildcard."""
     stars = clchname.count("*")
     if stars == 0:
         return "matches the channel name exactly"
@@ -471,7 +455,6 @@ def _describe_match(clchname: str) -> str:
 
 
 def _describe_precedence(first: Match, second: Match) -> str:
-    """Say why the first CLCHNAME definition takes precedence over the second."""
     # A precedence is a sort key: the form of the pattern, then its negated number of literal
     # characters.
     form, literal, _ = transmit.clchname_precedence(first)

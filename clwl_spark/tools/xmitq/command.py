@@ -103,7 +103,6 @@ class XmitqOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        """Return the tables that `clwl xmitq` reads and, to simulate a switch, writes."""
         from clwl_spark.tables import ROUTED, SNAPSHOTS
         from clwl_spark.tools.xmitq.switch import SWITCH_TABLES
 
@@ -121,7 +120,6 @@ class XmitqResult:
     channels: Sequence[Association]
 
     def to_json(self) -> list[dict[str, Any]]:
-        """Return each channel's current and next transmission queue, for `clwl xmitq --json`."""
         return [x.to_json() for x in self.channels]
 
 
@@ -133,7 +131,6 @@ class SwitchResult:
     steps: Sequence[str]
 
     def to_json(self) -> dict[str, Any]:
-        """Return a simulated transmission queue switch's counts and steps, for `--json`."""
         return {**self.summary.to_json(), "steps": list(self.steps)}
 
 
@@ -173,7 +170,6 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
 def _select_channel(
     channels: list[Association], options: XmitqOptions, snapshot_id: str
 ) -> list[Association]:
-    """Return the transmission queue details of only --channel; raise an error if it is unknown."""
     from clwl_spark.snapshots.views import UnknownQueueManagerError
 
     matching = [x for x in channels if x.channel == options.channel]
@@ -189,7 +185,6 @@ def _select_channel(
 def _switch_request(
     options: XmitqOptions, snapshot_id: str, association: Association, zone: tzinfo
 ) -> SwitchRequest:
-    """Check the options' times, and return the request to simulate a transmission queue switch."""
     from clwl_spark.tables.timestamps import to_epoch_micros
     from clwl_spark.time_options import optional_micros, parse_time_option
     from clwl_spark.tools.reallocate.events import check_waiting_options
@@ -221,7 +216,6 @@ def _switch_request(
 def _parse_interruptions(
     periods: Sequence[Interruption], start: datetime
 ) -> tuple[tuple[int, int | None], ...]:
-    """Parse --interrupt into a channel's sorted (stop, restart) times, in epoch microseconds."""
     from clwl_spark.tables.timestamps import to_epoch_micros
     from clwl_spark.time_options import parse_time_option
 
@@ -248,7 +242,6 @@ def _parse_interruptions(
 def show(
     _context: Context, _options: XmitqOptions, result: XmitqResult | SwitchResult
 ) -> TextParts:
-    """Yield terminal text on CLUSSDR channels' transmission queues, or on a simulated switch."""
     from clwl_spark.tools.xmitq.screen import render_switch, render_xmitq_channels
 
     if isinstance(result, SwitchResult):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from rich.console import RenderableType
 
-from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.tools.xmitq.associations import Association, shared_xmitq_warnings
 from clwl_spark.tools.xmitq.switch import SwitchSummary
 
@@ -12,7 +12,6 @@ from clwl_spark.tools.xmitq.switch import SwitchSummary
 def render_xmitq_channels(
     qmgr: str, snapshot_id: str, channels: Sequence[Association]
 ) -> list[RenderableType]:
-    """Render each cluster sender's current and next transmission queue, followed by notes."""
     title = f"Transmission queues of {qmgr}'s cluster-sender channels, snapshot {snapshot_id}"
     headings = ("channel", "to", "now", "after the next start", "why")
     return [
@@ -30,20 +29,15 @@ def render_switch(summary: SwitchSummary, steps: Sequence[str]) -> list[Renderab
 
     `steps` are lines of text that describe the switch.
     """
-    parts: list[RenderableType] = [*steps, _switch_counts_table(summary)]
+    names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
+    rows = [row_of(name.replace("_", " "), summary.figures[name]) for name in names]
+    counts = Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")
+    parts: list[RenderableType] = [*steps, counts]
     if summary.note:
         parts.append(summary.note)
     return parts
 
 
 def _association_row(sender: Association) -> tuple[str, ...]:
-    """Return the cells for a channel's current and next transmission queue."""
     switch = f"{sender.next} (switch pending)" if sender.pending else sender.next
     return sender.channel, sender.remote_qmgr, sender.current or "(not known)", switch, sender.why
-
-
-def _switch_counts_table(summary: SwitchSummary) -> Listing:
-    """Return a table of the messages that a transmission queue switch moved, rerouted or left."""
-    names = ("waiting", "switched", "rebalanced", "put_on_new", "left_on_old")
-    rows = [(name.replace("_", " "), f"{summary.figures[name]:,}") for name in names]
-    return Listing(("messages", "count"), rows, ("count",), f"Switch {summary.switch_id}")

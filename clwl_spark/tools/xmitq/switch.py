@@ -23,8 +23,9 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import persisted
 from clwl_spark.tables import (
@@ -35,7 +36,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT
 from clwl_spark.tables.portable import apply_in_arrow
-from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import SECOND, format_micros, from_epoch_micros
 from clwl_spark.tables.waiting import (
     ARRIVED_AT,
     DUPLICATE,
@@ -119,7 +120,6 @@ class SwitchRequest:
     pace: Pace
     interruptions: tuple[tuple[int, int | None], ...] = ()
     stopped_at: int | None = None
-    stopped_status: str = "STOPPED"
     rebalanced_per_second: int = 10_000
     since: int | None = None
     backlog: int | None = None
@@ -163,7 +163,6 @@ class _Placements:
 
 
 def _interruption_arrays(request: SwitchRequest) -> Interruptions:
-    """Convert the channel's stops and restarts to the kernel's arrays."""
     stops = [stop for stop, _ in request.interruptions]
     starts = [NEVER if start is None else start for _, start in request.interruptions]
     return Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
@@ -192,7 +191,6 @@ def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple
 
 
 def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
-    """Return an xmitq switch's message counts, when it finished, and the old queue's depth."""
     was_on_old = placement.how != PUT_ON_NEW
     arrived = placement.arrived[was_on_old]
     # LEFT marks a message that stays on the old queue, so it never departs.
@@ -214,7 +212,6 @@ def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
 def _placement_rows(
     messages: pa.Table, placement: _Placements, association: Association
 ) -> pa.Table:
-    """Build a table of how and when each message reached which xmitq in a simulated switch."""
     names = pa.array([_PLACEMENT_NAMES[code] for code in sorted(_PLACEMENT_NAMES)])
     queues = pa.array([association.current, association.next], pa.string())
     # This is an index into `queues`. A reallocated message has its own queue in TO_XMITQ instead.
@@ -284,10 +281,10 @@ class SwitchSummary:
         """True if the channel's backlog is larger than its waiting messages in the lake."""
         return bool(self.waits.missing(self.figures[WAITING]))
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the output of `clwl xmitq --start-at ... --json`."""
-        end = self.figures["step_2_at"]
+    def switches_row(self) -> Row:
+        """Return its row of the table `switches`."""
         request = self.request
+        end = self.figures["step_2_at"]
         return {
             SWITCH_ID: self.switch_id,
             c.QMGR: request.qmgr,
@@ -295,9 +292,16 @@ class SwitchSummary:
             c.SNAPSHOT_ID: request.snapshot_id,
             FROM_XMITQ: request.association.current,
             TO_XMITQ: request.association.next,
-            "started_at": from_epoch_micros(request.pace.start).isoformat(),
-            "step_2_at": None if end is None else from_epoch_micros(end).isoformat(),
-            **{name: self.figures[name] for name in (WAITING, *COUNTS, "rolled_back")},
+            "started_at": from_epoch_micros(request.pace.start),
+            "step_2_at": None if end is None else from_epoch_micros(end),
+            **pick(self.figures, (WAITING, *COUNTS, "rolled_back")),
+        }
+
+    def to_json(self) -> dict[str, Any]:
+        row = self.switches_row()
+        return row | {
+            "started_at": row["started_at"].isoformat(),
+            "step_2_at": row["step_2_at"] and row["step_2_at"].isoformat(),
             "outrun": self.outrun,
             "arrived_in_step_1": self.figures["arrived_in_step_1"],
             "deepest": self.figures["deepest"],
@@ -325,7 +329,8 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
         note = _backlog_note(lake, stop, waits, figures[WAITING])
         summary = SwitchSummary(switch_id, request, figures, waits, note)
         lake.append(SWITCHED_MESSAGES.name, block_rows(blocks, SWITCHED_MESSAGES))
-        lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [_switches_row(summary)]))
+        row = tuple(pick(summary.switches_row(), SWITCHES.names).values())
+        lake.append(SWITCHES.name, lake.arrow_rows(SWITCHES.name, [row]))
     return summary
 
 
@@ -334,7 +339,7 @@ def _stop_event(request: SwitchRequest) -> ChannelEvent:
     return ChannelEvent(
         request.qmgr,
         request.association.channel,
-        request.stopped_status,
+        "STOPPED",
         request.looked_at,
         request.since,
         request.backlog,
@@ -388,34 +393,14 @@ def _messages_to_switch(
     return messages.join(moved, [MESSAGE_KEY, DUPLICATE], "left").fillna({_IS_REALLOCATED: False})
 
 
-def _switches_row(summary: SwitchSummary) -> tuple[Any, ...]:
-    """Build the `switches` table's row for a simulated transmission queue switch."""
-    figures = summary.figures
-    request = summary.request
-    end = figures["step_2_at"]
-    values = {
-        SWITCH_ID: summary.switch_id,
-        c.QMGR: request.qmgr,
-        c.CHANNEL: request.association.channel,
-        c.SNAPSHOT_ID: request.snapshot_id,
-        FROM_XMITQ: request.association.current,
-        TO_XMITQ: request.association.next,
-        "started_at": from_epoch_micros(request.pace.start),
-        "step_2_at": None if end is None else from_epoch_micros(end),
-        **{name: figures[name] for name in (WAITING, *COUNTS, "rolled_back")},
-    }
-    return tuple(values[name] for name in SWITCHES.names)
-
-
 def describe_switch(summary: SwitchSummary) -> list[str]:
-    """Return sentences that tell an xmitq switch in time order, with each step and interruption."""
     end = summary.figures["step_2_at"]
     pairs = summary.request.interruptions
     in_step_1 = [
         _describe_interruption(stop, start) for stop, start in pairs if end is None or stop < end
     ]
     in_step_2 = [
-        f"{_time_text(stop)} Interrupted in step 2: nothing is left to move."
+        f"{format_micros(stop)} Interrupted in step 2: nothing is left to move."
         for stop, _ in pairs
         if end is not None and stop >= end
     ]
@@ -430,18 +415,12 @@ def describe_switch(summary: SwitchSummary) -> list[str]:
     ]
 
 
-def _amq7341_message(channel: str, queue: str) -> str:
-    """Return the AMQ7341 text that MQ logs when a channel has switched transmission queue."""
-    return f"AMQ7341: The transmission queue for channel {channel} is {queue}."
-
-
 def _describe_reallocation(summary: SwitchSummary) -> list[str]:
-    """Say how many messages were reallocated before an xmitq switch, if the channel had stopped."""
     request = summary.request
     if request.stopped_at is None:
         return []
     text = (
-        f"{_time_text(request.stopped_at)} The channel stops ({request.stopped_status}). Its "
+        f"{format_micros(request.stopped_at)} The channel stops (STOPPED). Its "
         f"messages go through workload balancing again at {request.rebalanced_per_second:,} per "
         f"second, and {summary.figures['rebalanced']:,} are reallocated to other channels before "
         "the switch reaches them."
@@ -450,12 +429,11 @@ def _describe_reallocation(summary: SwitchSummary) -> list[str]:
 
 
 def _describe_step_1(summary: SwitchSummary) -> str:
-    """Describe the first step of an xmitq switch, which moves the backlog to the new queue."""
     xmitqs = summary.request.association
     figures = summary.figures
     later = figures["arrived_in_step_1"]
     return (
-        f"{_time_text(summary.request.pace.start)} Step 1: the channel starts. The switch moves "
+        f"{format_micros(summary.request.pace.start)} Step 1: the channel starts. The switch moves "
         f"its messages from {xmitqs.current} to {xmitqs.next} in order, at "
         f"{summary.request.pace.per_second:,} per second. New messages ({later:,}) still go to "
         f"{xmitqs.current}, which is the queue shown in the channel status."
@@ -463,25 +441,23 @@ def _describe_step_1(summary: SwitchSummary) -> str:
 
 
 def _describe_interruption(stop: int, start: int | None) -> str:
-    """Describe a channel stop that interrupts an xmitq switch while it is moving messages."""
     goes_on = (
-        "The channel stays stopped." if start is None else f"Step 1 resumes at {_time_text(start)}."
+        "The channel stays stopped."
+        if start is None
+        else f"Step 1 resumes at {format_micros(start)}."
     )
-    return f"{_time_text(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
+    return f"{format_micros(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
 
 
 def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
-    """Say how many message moves of an xmitq switch were rolled back by channel stops, if any."""
     rolled_back = summary.figures["rolled_back"]
     if not rolled_back:
         return []
-    return [
-        f"Interruptions rolled back {rolled_back:,} moves, leaving those messages on the old queue."
-    ]
+    moves = counted(rolled_back, "move")
+    return [f"Interruptions rolled back {moves}, leaving those messages on the old queue."]
 
 
 def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
-    """Warn if messages arrive faster than an xmitq switch moves them; say if it can finish."""
     if not summary.outrun:
         return []
     figures = summary.figures
@@ -492,7 +468,7 @@ def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
     text = (
         f"Messages arrive faster than they are moved: {old} grows from "
         f"{figures['depth_at_start']:,} to {figures['deepest']:,} messages by "
-        f"{_time_text(figures['deepest_at'])}"
+        f"{format_micros(figures['deepest_at'])}"
     )
     if figures["step_2_at"] is None:
         return [f"{text}."]
@@ -511,25 +487,21 @@ def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
 
 
 def _describe_step_2(summary: SwitchSummary) -> str:
-    """Say when an xmitq switch starts putting new messages on the new queue, if it ever does."""
     xmitqs = summary.request.association
     end = summary.figures["step_2_at"]
     if end is None:
+        still = counted(summary.figures["left_on_old"], "message is", "messages are")
         return (
-            f"Step 2 is not reached: {summary.figures['left_on_old']:,} messages are still on "
-            f"{xmitqs.current}. The switch resumes when the channel starts."
+            f"Step 2 is not reached: {still} still on {xmitqs.current}. The switch resumes when "
+            "the channel starts."
         )
-    new = summary.figures[Placement.PUT_ON_NEW.value.lower()]
+    new = summary.figures["put_on_new"]
     # `is_short` means that the channel's real backlog is larger than the lake's.
     left = (
         "none of the messages in the lake are left" if summary.is_short else "no messages are left"
     )
     return (
-        f"{_time_text(end)} Step 2: {left} on {xmitqs.current}. New messages ({new:,}) go "
-        f"straight to {xmitqs.next}. {_amq7341_message(xmitqs.channel, xmitqs.next)}"
+        f"{format_micros(end)} Step 2: {left} on {xmitqs.current}. New messages ({new:,}) go "
+        f"straight to {xmitqs.next}. AMQ7341: The transmission queue for channel "
+        f"{xmitqs.channel} is {xmitqs.next}."
     )
-
-
-def _time_text(microseconds: int) -> str:
-    """Format microseconds since 1970 as a timestamp."""
-    return format_timestamp(from_epoch_micros(microseconds))

@@ -111,7 +111,7 @@ def test_the_name_of_a_queue_manager_accepts_no_puts_to_a_queue_of_that_name(lak
     job = lake.daily(write_estate(1), "records", accept=["PLANT", "OLD"]).to_json()
     assert statuses(job) == [("new", "PLANT"), ("accepted", "OLD")]
     assert lake.daily(accept=["PLANT@*", "OLD"]).verdict == "ok"
-    with pytest.raises(cw.UsageError, match="--topology"):
+    with pytest.raises(cw.UsageError, match="topology="):
         lake.daily(accept="PLANT")
 
 

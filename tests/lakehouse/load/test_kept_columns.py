@@ -209,7 +209,7 @@ def test_retries_are_recognized_after_a_type_widens(spark, tmp_path):
     widening = puts(1, 3, quantity=[5, 6, 7.5]).to_pandas()
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         lake.load_frame(before, keep_columns="quantity")
-        with pytest.raises(cw.InputError, match="--keep-repeated"):
+        with pytest.raises(cw.InputError, match="keep_repeated=True"):
             lake.load_frame(widening, keep_columns="quantity")
         assert lake.load_frame(widening, keep_columns="quantity", keep_repeated=True).messages == 3
         for frame in (before, widening):

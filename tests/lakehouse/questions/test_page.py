@@ -58,8 +58,8 @@ def test_a_page_describes_the_views():
 
 def test_rows_beyond_the_limit_are_told_of():
     assert "there are more" not in _page(_answer(("Q", 1)))
-    assert "The first 1 rows; there are more." in _page(_answer(("Q", 1), more=True))
-    assert "first 1 rows; use --limit N" in _shown(_answer(("Q", 1), more=True))
+    assert "The first 1 row; there are more." in _page(_answer(("Q", 1), more=True))
+    assert "first 1 row; use --limit N" in _shown(_answer(("Q", 1), more=True))
 
 
 @pytest.mark.full

@@ -170,7 +170,7 @@ def test_a_period_limits_the_gates_and_a_backlog_hides_no_loss(lake, tmp_path):
     load(lake, tmp_path, "wednesday")
     assert failed(lake.validate(outcomes=True, since="2026-09-15", until="2026-09-16")) == set()
     assert failed(lake.validate(outcomes=True, until="2026-09-15")) == {"outcomes.lost"}
-    with pytest.raises(UsageError, match="--outcomes"):
+    with pytest.raises(UsageError, match="outcomes=True"):
         lake.validate(since="2d")
 
 

@@ -2,15 +2,19 @@
 
 import pytest
 
+from clwl_spark.tools.reallocate.events import ChannelEvent, LakeEvent
 from clwl_spark.tools.reallocate.history import (
     PriorHistory,
     _advance_to_snapshot,
     _applied_by_routing,
-    _ChannelStop,
     _latest_per_run,
 )
 
 ORDER = ["S1", "S2", "S3"]
+
+
+def stop(event_id, qmgr, snapshot_id):
+    return LakeEvent(event_id, 1, ChannelEvent(qmgr, "TO.A", "STOPPED", 0), snapshot_id)
 
 
 def chosen(dest_qmgr, channel, last, factor):
@@ -59,9 +63,7 @@ def test_only_the_last_snapshots_of_runs_are_asked_what_they_brought(pinned, las
 def test_a_reset_is_brought_once_and_never_by_an_earlier_snapshot():
     past = PriorHistory(applied_snapshots={"S1"})
     resetting = {("L", "S2")}
-    assert not _advance_to_snapshot(past, _ChannelStop("E1", "L", "S1"), ORDER, resetting)
-    assert _advance_to_snapshot(past, _ChannelStop("E2", "L", "S3"), ORDER, resetting)
-    assert not _advance_to_snapshot(past, _ChannelStop("E3", "L", "S3"), ORDER, resetting)
-    assert not _advance_to_snapshot(
-        PriorHistory(), _ChannelStop("E4", "L", "GONE"), ORDER, resetting
-    )
+    assert not _advance_to_snapshot(past, stop("E1", "L", "S1"), ORDER, resetting)
+    assert _advance_to_snapshot(past, stop("E2", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(past, stop("E3", "L", "S3"), ORDER, resetting)
+    assert not _advance_to_snapshot(PriorHistory(), stop("E4", "L", "GONE"), ORDER, resetting)

@@ -8,8 +8,7 @@ is the time that one bar covers. The host None stands for the puts that failed b
 chosen.
 """
 
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
@@ -17,8 +16,8 @@ from typing import Final
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import group_by, pick, without_empty
 from clwl_spark.tools.report.host_chart.summary import (
-    RESULTS,
     Change,
     Episode,
     Move,
@@ -111,10 +110,7 @@ class _Lane:
     hosts: int = 1
 
     def bars(self) -> dict[datetime, dict[str, float]]:
-        """Return the messages of each interval by result, keyed by the interval's start."""
-        by_start: dict[datetime, list[HostInterval]] = defaultdict(list)
-        for interval in self.intervals:
-            by_start[interval.starts_at].append(interval)
+        by_start = group_by(self.intervals, lambda interval: interval.starts_at)
         return {start: results_of(intervals) for start, intervals in by_start.items()}
 
     def peak(self) -> float:
@@ -181,15 +177,10 @@ class _Chart:
         return _LEFT + (_RIGHT - _LEFT) * min(1.0, max(0.0, fraction))
 
     def _heading(self) -> Iterator[Element]:
-        """Draw the title, a line on the scale, and a legend of the colours at the right."""
         history = self.history
         (title,) = wrapped(history.name, _WIDTH / 2, 1) or [""]
         yield text_at(0, 14, bold(title), ": arrivals per host", font_size=14)
-        chosen_on = (
-            join_names(self.choosers)
-            if len(self.choosers) == 1
-            else counted(len(self.choosers), "queue manager")
-        )
+        chosen_on = _names_or_count(self.choosers)
         scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
         yield text_at(
             0, 30, f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", opacity=0.75
@@ -197,7 +188,7 @@ class _Chart:
 
         right = float(_RIGHT)
         totals = results_of(history.intervals)
-        for result in reversed([result for result in RESULTS if totals[result]]):
+        for result in reversed(without_empty(totals)):
             right -= measure(_WORDS[result]) + 14
             yield element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
             yield text_at(right + 13, 13.5, _WORDS[result])
@@ -225,7 +216,6 @@ class _Chart:
     def _episode_tracks(
         self, tracks: Sequence[Sequence[Episode]], top: float, bottom: float
     ) -> Iterator[Element]:
-        """Draw a lane's episodes, one track per row, between the heights `top` and `bottom`."""
         for number, track in enumerate(tracks):
             track_top = top + number * _TRACK_HEIGHT
             for episode in track:
@@ -240,11 +230,8 @@ class _Chart:
         totals = results_of(lane.intervals)
         # Late messages count as arrived here, so that the totals match the view `traffic`.
         totals["arrived"] += totals.pop("delayed")
-        amounts = [
-            f"{format_amount(count)} {_WORDS[result]}" for result, count in totals.items() if count
-        ]
         names = wrapped(lane.label, _LEFT - 8, 5)
-        return [*map(bold, names), *(amounts or ["0 arrived"])]
+        return [*map(bold, names), *(_amounts(totals) or ["0 arrived"])]
 
     def _episode(self, episode: Episode, top: float, bottom: float, lines: int) -> Element:
         """Shade a time in which a host was out or in trouble, and write its share and reason.
@@ -254,9 +241,7 @@ class _Chart:
         left = self._place(episode.starts_at)
         width = max(1.0, self._place(episode.ends_at) - left)
         share = _percent(episode.share)
-        text = f"{share} {episode.main.reason}"
-        if episode.choosers != self.choosers:
-            text += f" (on {_names_or_count(episode.choosers)})"
+        text = f"{share} {episode.main.reason}{self._where(episode.choosers)}"
         area = {"x": left, "y": top, "width": width, "height": bottom - top}
         start = _time(episode.starts_at, self.history.zone)
         end = _time(episode.ends_at, self.history.zone)
@@ -279,21 +264,15 @@ class _Chart:
             # Leave a gap before the next bar.
             width = 0.86 * (self._place(start + self.history.width) - left)
             top = bottom
-            amounts = []
             parts = []
-            for result, count in results.items():
-                if count:
-                    # A lane of several hosts shows their average. Even a tiny count gets a pixel.
-                    size = max(1.0, height * count / lane.hosts / self.peak)
-                    top -= size
-                    area = {"x": left, "y": top, "width": width, "height": size}
-                    parts.append(element("rect", fill=_COLOURS[result], **area))
-                    amounts.append(f"{format_amount(count)} {_WORDS[result]}")
-            yield element(
-                "g",
-                element("title", f"{_time(start, self.history.zone)}: {', '.join(amounts)}"),
-                *parts,
-            )
+            for result, count in without_empty(results).items():
+                # A lane of several hosts shows their average. Even a tiny count gets a pixel.
+                size = max(1.0, height * count / lane.hosts / self.peak)
+                top -= size
+                area = {"x": left, "y": top, "width": width, "height": size}
+                parts.append(element("rect", fill=_COLOURS[result], **area))
+            title = f"{_time(start, self.history.zone)}: {', '.join(_amounts(results))}"
+            yield element("g", element("title", title), *parts)
 
     def _marks(self, top: float) -> Iterator[Element]:
         """Draw a line through all lanes at each change. Numbers that would collide move aside.
@@ -313,7 +292,6 @@ class _Chart:
             yield _number(number, centre, top + _MARK_RADIUS)
 
     def _axis(self) -> Iterator[Element]:
-        """Draw the time axis. Its ticks are at round times, and the first of a day has the date."""
         history = self.history
         spacing = _tick_spacing(history.end - history.start)
         tick = _first_tick(history.start.astimezone(history.zone), spacing)
@@ -330,7 +308,6 @@ class _Chart:
         self.top += 2 * _LINE + 8
 
     def _key(self) -> Iterator[Element]:
-        """List the numbered changes below the chart, each with its effect."""
         indent = 2 * _MARK_RADIUS + 6
         for number, change in enumerate(self.changes, 1):
             yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
@@ -344,18 +321,21 @@ class _Chart:
             note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
             yield text_at(indent, self.top, note, opacity=0.75)
 
-    def _change_lines(self, change: Change, width: float) -> list[Element | str]:
-        """Return the lines that describe a change below the chart: a bold heading, then its effect.
+    def _where(self, choosers: set[str]) -> str:
+        """Say which of the chart's choosing queue managers something concerns, unless all."""
+        return "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
 
-        If only some of the chart's choosing queue managers saw the change, the heading says which,
-        or how many.
-        """
-        choosers = {row.qmgr for row in change.after}
-        where = "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
+    def _change_lines(self, change: Change, width: float) -> list[Element | str]:
+        where = self._where({row.qmgr for row in change.after})
         heading = wrapped(
             f"{_time(change.at, self.history.zone)} · {change.text}{where}", _WIDTH - 80, 2
         )
         return [*map(bold, heading), *wrapped(_effect(change), width, 3)]
+
+
+def _amounts(results: Mapping[str, float]) -> list[str]:
+    """Return a phrase such as "3 failed" for each result that has messages."""
+    return [f"{format_amount(count)} {_WORDS[x]}" for x, count in without_empty(results).items()]
 
 
 def _shading(episode: Episode) -> dict[str, str | float]:
@@ -370,7 +350,6 @@ def _shading(episode: Episode) -> dict[str, str | float]:
 
 
 def _episode_label(lines: Sequence[str], share: str, left: float, top: float) -> Iterator[Element]:
-    """Draw the lines of a label that begins with `share`, which is written in bold."""
     first, *others = lines
     yield text_at(left, top + _LINE, bold(share), first.removeprefix(share))
     for number, line in enumerate(others, 2):
@@ -430,7 +409,6 @@ def _overlap(first: Episode, second: Episode) -> bool:
 
 
 def _names_or_count(qmgrs: set[str]) -> str:
-    """Return the name of a single queue manager, or the number of several."""
     return counted(len(qmgrs), "queue manager") if len(qmgrs) > 1 else join_names(qmgrs)
 
 
@@ -448,12 +426,7 @@ def _effect(change: Change) -> str:
     The second quotes the explanation of the row with the most failed or waiting messages.
     """
     shares = ", ".join(map(_move_text, _notable_moves(change)))
-    results = results_of(change.after)
-    troubles = [
-        f"{format_amount(results[result])} {_WORDS[result]}"
-        for result in ("delayed", "waiting", "failed")
-        if results[result]
-    ]
+    troubles = _amounts(pick(results_of(change.after), ("delayed", "waiting", "failed")))
     if not troubles:
         return f"{shares}."
     worst = max(change.after, key=lambda row: row.failed + row.waiting)

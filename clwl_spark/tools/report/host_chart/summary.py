@@ -8,14 +8,14 @@ A row's `object_name` is what the application put to, `at_object_name` what the 
 host chose again.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, pick, sum_by
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.shared.host_shares import Chosen, HostInterval, HostShare, HostShares
 
@@ -82,12 +82,10 @@ class Episode:
 
     @property
     def choosers(self) -> set[str]:
-        """The names of the queue managers that chose among the hosts in this episode."""
         return {row.qmgr for row in self.rows}
 
     @property
     def is_troubled(self) -> bool:
-        """Whether messages failed or had to wait."""
         return _is_troubled(self.rows[0])
 
     @property
@@ -96,7 +94,6 @@ class Episode:
         return not self.rows[0].expected_share
 
     def to_json(self) -> Row:
-        """Return its host, times, counts, share and reason."""
         document: Row = {
             "host": self.main.host,
             "starts_at": format_timestamp(self.starts_at, "seconds"),
@@ -161,11 +158,9 @@ class Change:
 
 
 def _shares_by_host(rows: Sequence[HostShare]) -> dict[str | None, float]:
-    """Return each host's fraction of all the messages in these rows."""
-    messages = Counter[str | None]()
-    for row in rows:
-        messages[row.host] += row.messages
-    return {host: count / (messages.total() or 1) for host, count in messages.items()}
+    messages = sum_by((row.host, row.messages) for row in rows)
+    total = sum(messages.values()) or 1
+    return {host: count / total for host, count in messages.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,7 +237,6 @@ def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
 def _axis_bounds(
     intervals: Sequence[HostInterval], width: timedelta, changes: Sequence[Change]
 ) -> tuple[datetime, datetime]:
-    """Return the start and end of a chart's time axis, which covers all bars of length `width`."""
     starts = [interval.starts_at for interval in intervals]
     start = min(starts)
     end = max(starts) + width
@@ -357,9 +351,7 @@ def _ranked(
     episodes: Sequence[Episode], changes: Sequence[Change]
 ) -> dict[str | None, list[Episode]]:
     """Group episodes by host: first those with trouble or a change, then the busiest."""
-    by_host: dict[str | None, list[Episode]] = defaultdict(list)
-    for episode in episodes:
-        by_host[episode.rows[0].host].append(episode)
+    by_host = group_by(episodes, lambda episode: episode.rows[0].host)
     changed = _change_sizes_by_host(changes)
 
     def rank(host: str | None) -> tuple[float, float, int, str]:
@@ -368,7 +360,7 @@ def _ranked(
         messages = sum(row.messages for row in rows)
         return -harmed, -changed[host], -messages, host or ""
 
-    return {host: by_host[host] for host in sorted(by_host, key=rank)}
+    return pick(by_host, sorted(by_host, key=rank))
 
 
 def _change_sizes_by_host(changes: Sequence[Change]) -> defaultdict[str | None, float]:

@@ -232,7 +232,7 @@ def test_puts_without_a_feed_stay_and_are_in_doubt_until_they_are_unloaded(
     assert orders(opened) == ["O1", "O3"]
     assert problems(opened) == []
 
-    with pytest.raises(InputError, match="--feed orders"):
+    with pytest.raises(InputError, match="feed='orders'"):
         opened.load(write_csv(tmp_path / "late.csv", [put("LATE", 2)]))
 
 

@@ -41,7 +41,7 @@ def test_the_daily_job_reads_the_files_of_z_os_and_of_other_platforms(spark, tmp
     puts.write_text("qmgr,object_name,put_time\nQM1,ORDERS,2026-09-14T08:00:00Z\n", "cp037")
     job = {"observer": "{stem}", "time_zone": "UTC"}
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
-        with pytest.raises(IngestError, match=r"QM1\.mqsc.*--encoding cp1047"):
+        with pytest.raises(IngestError, match=r"QM1\.mqsc.*encoding='cp1047'"):
             lake.daily(dumps, puts, **job)
         lake.daily(dumps, puts, encoding="cp1047", **job)
         assert {queue.qmgr for queue in lake.table("queues").collect()} == {"QM1", "QM2"}
