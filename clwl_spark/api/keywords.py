@@ -36,7 +36,9 @@ _OPTION: Final = re.compile(
     `clwl\ [^`]*` | \bclwl\ [a-z-]+\ (?:\S+\ ){0,2}--[a-z].*  # A command keeps its options.
     | (?<![^\s(]) --(?P<name>[a-z]+(?:-[a-z]+)*) (?=[.,:;)]*(?:\s|$))
       # A word in lower case is the rest of the sentence, except after these options.
-      (?:\ (?:(?<=--engine\ )|(?<=--method\ )|(?<=--duplicates\ )|(?![a-z]+[.,:;)]*(?:\s|$)|[-(]))
+      (?:\ (?:(?<=--engine\ )|(?<=--method\ )|(?<=--duplicates\ )
+            |(?<=--feed\ )(?!and\ )(?=\S+\ (?:and\ )?--period)
+            |(?![a-z]+[.,:;)]*(?:\s|$)|[-(]))
         (?P<value>'[^']*'|"[^"]*"|\S+?) (?=[.,:;)]*(?:\s|$))
       )?
     """,

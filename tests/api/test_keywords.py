@@ -10,12 +10,16 @@ from clwl_spark.errors import MissingLakeError, UsageError
 pytestmark = pytest.mark.core
 
 KEYWORDS = {"since": str, "until": str, "hops": int, "fields": dict, "strict": bool}
+KEYWORDS |= {"feed": str, "period": str}
 
 
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
         ("--since and --until need more", "since= and until= need more"),
+        ("use --feed and --period", "use feed= and period="),
+        ("use --feed orders and --period", "use feed='orders' and period="),
+        ("use --feed orders --period 2036-01-01.", "use feed='orders' period='2036-01-01'."),
         ("--hops 0 is out of range", "hops=0 is out of range"),
         ("--since 'last week' is invalid", "since='last week' is invalid"),
         ("use --map qmgr=FIELD.", "use fields={'qmgr': 'FIELD'}."),

@@ -59,7 +59,8 @@ def _put_time_notes(summary: LoadSummary) -> Iterator[str]:
     if summary.late:
         yield (
             f"{counted(summary.late, 'message is', 'messages are')} older than messages already in "
-            "the lake; they will be routed after them, until `clwl restate` puts them in order"
+            f"the lake; {plural(summary.late, 'it', 'they')} will be routed after them, until "
+            "`clwl restate` puts them in order"
         )
 
 
