@@ -29,6 +29,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.text.lists import join_names, other_than
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
@@ -243,7 +244,8 @@ def compare_splits(splits: Iterable[Split]) -> None:
         senders[split.put.qmgr].append(split)
         # Too many of the recorded choices have an unknown host.
         if split.unplaced > _NOTABLE * split.recorded.total():
-            unplaced = f"{split.unplaced:,} records do not show which host got the message"
+            records = counted(split.unplaced, "record does", "records do")
+            unplaced = f"{records} not show which host got the message"
             split.doubt = split.doubt or unplaced
     all_small_rotations = []
     for sender_splits in senders.values():

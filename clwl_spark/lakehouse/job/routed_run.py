@@ -17,6 +17,7 @@ from clwl_spark.lakehouse.summary.missing_puts import check_volumes, recheck_vol
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import FINDERS, LAKE_FINDERS, read_account
 from clwl_spark.lakehouse.summary.stored import store_doubts
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import Row
 from clwl_spark.tables import OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
@@ -57,7 +58,8 @@ class RoutedRun(RunSummary):
     def __repr__(self) -> str:
         assessment = self.run.assessment
         counts = (
-            f"Run {self.run_id}: {self.messages:,} messages, {self.outcomes:,} outcomes, "
+            f"Run {self.run_id}: {counted(self.messages, 'message')}, "
+            f"{counted(self.outcomes, 'outcome')}, "
             f"{self.rejected:,} rejected, {self.out_of_order:,} out of order."
         )
         lines = (
