@@ -265,11 +265,15 @@ def _summarize_path(
     flows = [flow, *(reply for reply, _ in replies or ())]
     # The path as a graph: each put -> the puts that follow it, with their shares.
     onward = {flow_hop.hop.place: list(_next_puts(flow_hop)) for flow_hop in flow.flow_hops}
+    # The sender is reached only if messages end there or return to it, and not if they merely wait
+    # on its transmission queue.
+    final = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
+    passed = {put.qmgr for put, _ in chain.from_iterable(onward.values())}
     return WholePath(
         ends=tuple(ends),
         hops=_longest_path(flow.put, onward),
         clusters=_clusters_crossed(flow),
-        qmgrs=_qmgrs_reached(flow, onward),
+        qmgrs=frozenset(final | passed),
         loop=_first_loop(flow.put, onward),
         readers=tuple(_readers_reached(flow, snapshot)),
         unknown=_first_unknown(flows, ends),
@@ -306,17 +310,6 @@ def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:
             if problem.is_unknown and not is_irrelevant:
                 return f"{problem.detail}; {problem.fix}"
     return ""
-
-
-def _qmgrs_reached(flow: Flow, onward: Mapping[Put, Sequence[tuple[Put, float]]]) -> frozenset[str]:
-    """Return the queue managers that a put's messages reach, for `goes to queue manager`.
-
-    `onward` has the puts that follow each put. The sender counts only if messages end there or
-    return to it, and not if they merely wait on its transmission queue.
-    """
-    final = {ending.qmgr for ending in flow.endings if ending.disposition != Disposition.WAITING}
-    passed = {put.qmgr for put, _ in chain.from_iterable(onward.values())}
-    return frozenset(final | passed)
 
 
 def _readers_reached(flow: Flow, snapshot: Snapshot) -> list[InstanceReaders]:

@@ -22,6 +22,7 @@ from math import prod
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import ClwlError, did_you_mean, first_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Reason, reason_text
 from clwl_spark.routing.paths.readers import ReaderState, instances_text, share_with
 from clwl_spark.rows import group_by
@@ -68,17 +69,6 @@ from clwl_spark.tools.assertions.results import (
 )
 
 Lines = Collection[XmitqLine]
-
-
-def shared_lines_text(one: Lines, other: Lines) -> str:
-    """Describe the channels and transmission queues that two puts share, and the fix; or ""."""
-    ones = group_by(one, operator.attrgetter("qmgr"))
-    others = group_by(other, operator.attrgetter("qmgr"))
-    clauses = (
-        _shared_on_qmgr_text(qmgr, ones[qmgr], others[qmgr])
-        for qmgr in sorted(ones.keys() & others.keys())
-    )
-    return "; ".join(filter(None, clauses))
 
 
 def separate_lines_text(fact: SeparateFact, one: Lines, other: Lines) -> str:
@@ -306,7 +296,13 @@ def _measure_separation(fact: SeparateFact, one: Answer, other: Answer | None) -
             )
     if one.lines is None or other.lines is None:
         raise UnansweredError(f"the routes of {fact.request} and {fact.other}")
-    shared = shared_lines_text(one.lines, other.lines)
+    ones = group_by(one.lines, operator.attrgetter("qmgr"))
+    others = group_by(other.lines, operator.attrgetter("qmgr"))
+    clauses = (
+        _shared_on_qmgr_text(qmgr, ones[qmgr], others[qmgr])
+        for qmgr in sorted(ones.keys() & others.keys())
+    )
+    shared = "; ".join(filter(None, clauses))
     return Measurement(
         float(not shared), shared or separate_lines_text(fact, one.lines, other.lines)
     )
@@ -352,9 +348,7 @@ def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
 def _measure_destinations(answer: Answer) -> Measurement:
     """Count the queue managers that get a share of the messages at the first hop."""
     names = sorted({route.dest_qmgr for route in answer.routes if route.share > 0})
-    return Measurement(
-        len(names), f"{_count_text(len(names), 'destination')}: {first_names(names)}"
-    )
+    return Measurement(len(names), f"{counted(len(names), 'destination')}: {first_names(names)}")
 
 
 def _measure_path(fact: Fact, path: WholePath) -> Measurement:
@@ -378,7 +372,7 @@ def _measure_hops(path: WholePath) -> Measurement:
     """Count the hops on a put's longest path for `hops(...)`. The value is None for a loop."""
     if path.loop:
         return Measurement(None, f"messages loop: {' > '.join((*path.loop, path.loop[0]))}")
-    return Measurement(path.hops, _count_text(path.hops, "hop"))
+    return Measurement(path.hops, counted(path.hops, "hop"))
 
 
 def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
@@ -425,11 +419,6 @@ def precise_percent(share: float) -> str:
     return f"{100 * share:.6g}%"
 
 
-def _count_text(count: int, noun: str) -> str:
-    """Format a count and its noun, which is plural unless the count is 1."""
-    return f"{count} {noun}{'' if count == 1 else 's'}"
-
-
 MAX_CASES: Final = 10_000
 """The limit for one assertion. It allows all pairs of 100 channels."""
 
@@ -471,7 +460,10 @@ def _expand_condition(
         outages = _single_outages(condition, _sender_of(statement.fact), network)
         return [(outage,) for outage in outages]
     if isinstance(condition, ChannelStopped):
-        return [_stopped_together(condition, network)]
+        # Without `to`, the channel of that name to each queue manager is stopped, all at once.
+        receivers = {known.qmgr for known in _matching_cluster_channels(condition, network)}
+        clustered = (condition.model_copy(update={"to": qmgr}) for qmgr in sorted(receivers))
+        return [(*clustered, *_matching_senders(condition, network))]
     return [(condition,)]
 
 
@@ -491,18 +483,6 @@ def _single_outages(condition: AnyDown, sender: str, network: SnapshotNames) -> 
         return [ClusterDown(cluster=cluster) for cluster in network.clusters]
     # A program on a queue manager that is down puts nothing.
     return [DownClause(qmgr=qmgr) for qmgr in network.qmgrs - {sender}]
-
-
-def _stopped_together(
-    condition: ChannelStopped, network: SnapshotNames
-) -> tuple[ChannelStopped, ...]:
-    """Return the specific channels that a `channel ... stopped` condition stops, all at once.
-
-    For example, without `to`, it stops the channel of that name to each queue manager that has one.
-    """
-    receivers = {known.qmgr for known in _matching_cluster_channels(condition, network)}
-    clustered = (condition.model_copy(update={"to": qmgr}) for qmgr in sorted(receivers))
-    return (*clustered, *_matching_senders(condition, network))
 
 
 def _matching_cluster_channels(
@@ -536,7 +516,6 @@ def _matching_senders(condition: ChannelStopped, network: SnapshotNames) -> list
 
 
 def _unknown_name_errors(statement: Statement, network: SnapshotNames) -> Iterator[str]:
-    """Yield an error for each MQ name in an assertion that is not in the snapshot."""
     qmgrs, channels, clusters = _mentioned_names(statement, network)
     for kind, mentioned, known in (
         ("queue manager", qmgrs, network.qmgrs),
@@ -593,7 +572,10 @@ def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Itera
     """Yield errors for an assertion's contradictions, such as its own sender being down."""
     fact = statement.fact
     if isinstance(fact, SeparateFact):
-        yield from _separate_errors(fact, statement)
+        if fact.request == fact.other:
+            yield "separate(...) names the same put twice. Specify two different puts"
+        if statement.conditions:
+            yield "separate(...) already covers every channel state. Remove the 'when' condition"
     if isinstance(fact, ShareFact) and fact.to and fact.over and "*" not in fact.to:
         yield from _wrong_destination_errors(fact.over, fact.to, network)
     for condition in statement.conditions:
@@ -612,14 +594,6 @@ def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Itera
                 )
 
 
-def _separate_errors(fact: SeparateFact, statement: Statement) -> Iterator[str]:
-    """Yield errors for a `separate(...)` assertion that repeats a put or has a `when`."""
-    if fact.request == fact.other:
-        yield "separate(...) names the same put twice. Specify two different puts"
-    if statement.conditions:
-        yield "separate(...) already covers every channel state. Remove the 'when' condition"
-
-
 def _wrong_destination_errors(channel: str, qmgr: str, network: SnapshotNames) -> Iterator[str]:
     """Yield an error if a channel leads only to other queue managers than `qmgr`."""
     receivers = sorted({known.qmgr for known in network.channels if known.channel == channel})
@@ -631,7 +605,6 @@ def _wrong_destination_errors(channel: str, qmgr: str, network: SnapshotNames) -
 
 
 def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -> Iterator[str]:
-    """Yield errors for a `channel ... stopped` condition that matches no channel."""
     if _matching_senders(condition, network):
         return
     # No sender channel matches. Suggest one of the same name, unless a cluster channel matches.

@@ -37,7 +37,6 @@ ReasonCode = Annotated[int, AfterValidator(_check_reason)]
 
 
 def _check_share(figure: str) -> str:
-    """Reject a share that is greater than 1."""
     if parse_share(figure) > 1:
         raise ValueError(figure)
     return figure
@@ -174,7 +173,6 @@ class LoadFact(FrozenModel):
 
     @property
     def most(self) -> int:
-        """The most messages that are within the limit."""
         return self.count - (self.comparison == ComparisonOperator.LESS)
 
     def covers_queue(self, queue: str, host: str) -> bool:
@@ -449,7 +447,6 @@ class SnapshotNames(FrozenModel):
 
     @property
     def clusters(self) -> frozenset[str]:
-        """The clusters that have a channel."""
         return frozenset(channel.cluster for channel in self.channels)
 
     def clusters_of(self, qmgr: str) -> frozenset[str]:

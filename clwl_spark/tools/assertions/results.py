@@ -121,7 +121,6 @@ class AssertionReport:
         return assessment
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl assert --json`."""
         return {
             "judged_at": format_timestamp(self.judged_at),
             "seconds": self.seconds,

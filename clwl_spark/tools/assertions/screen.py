@@ -52,7 +52,6 @@ def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
 
 
 def _assertion_text(result: AssertionResult) -> str:
-    """Return the assertion's statement, preceded by its name if it has one."""
     statement = statement_text(result.assertion.statement)
     name = result.assertion.name
     return statement if name == statement else f"{name}\n{statement}"

@@ -88,7 +88,12 @@ def _describe_record(
         candidate for candidate in fitting if candidate[c.ELIMINATED_BY] in _CAUSES_BY_RULE
     ]
     if eliminated:
-        rule, why = _last_elimination(eliminated, plan, algorithm)
+        # Several eliminated candidates can fit one record. The one that passed the most rules came
+        # closest to being chosen, so its rule is reported.
+        order = rule_numbers_in_order(algorithm)
+        last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
+        whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
+        rule, why = last[c.ELIMINATED_BY], whys[plan.candidates.index(last)]
         causes = _causes_of_eliminated_route(rule, plan)
         return "eliminated route", f"they went {seen}, although {why}", causes
 
@@ -99,20 +104,6 @@ def _describe_record(
     if plan.fitting(record | {SEEN[c.XMITQ]: None}, plan.routes):
         return "other result", f"they used another XMITQ, {record[SEEN[c.XMITQ]]}", ()
     return "unknown route", f"they went {seen}, which is not a candidate", ("PARTIAL_VIEW",)
-
-
-def _last_elimination(
-    eliminated: Sequence[Row], plan: Plan, algorithm: Algorithm
-) -> tuple[int, str]:
-    """Return the number of the rule that excludes a recorded route, and its reason in words.
-
-    Several `eliminated` candidates can fit one record. The one that passed the most rules came
-    closest to being chosen, so its rule is reported.
-    """
-    order = rule_numbers_in_order(algorithm)
-    last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
-    whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
-    return last[c.ELIMINATED_BY], whys[plan.candidates.index(last)]
 
 
 def _causes_of_eliminated_route(rule: int, plan: Plan) -> tuple[str, ...]:
@@ -380,14 +371,12 @@ def with_candidates(disagreement: Disagreement, plan: Plan, algorithm: Algorithm
         {**{name: row[name] for name in _CANDIDATE_COLUMNS}, "why": verdict_text(row, why)}
         for row, why in zip(plan.candidates, whys, strict=True)
     ]
-    return replace(disagreement, candidates=rows, statuses=_channel_statuses(plan.candidates))
-
-
-def _channel_statuses(rows: Sequence[Mapping[str, Any]]) -> list[Row]:
-    """Return the status of each distinct remote channel among a put's candidate destinations."""
-    by_channel = {(row[c.DEST_QMGR], row[c.CHANNEL]): row for row in rows if not row[c.IS_LOCAL]}
+    by_channel = {
+        (row[c.DEST_QMGR], row[c.CHANNEL]): row for row in plan.candidates if not row[c.IS_LOCAL]
+    }
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS, c.STATUS_TIER)
-    return [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
+    statuses = [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
+    return replace(disagreement, candidates=rows, statuses=statuses)
 
 
 def _status_events(

@@ -135,14 +135,6 @@ class _Fault(NamedTuple):
     host: str | None
 
 
-def _count_routed(hops: DataFrame) -> dict[tuple[str, ...], Counter[str]]:
-    """Count how often each gateway chose each host in the simulation, keyed by _PLACE and host."""
-    routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
-    for *place, host, count in hops.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
-        routed[tuple(place)][host] = count
-    return routed
-
-
 def _deciding_splits(gateways: Iterable[_Gateway], first_hops: Sequence[Split]) -> list[Split]:
     """Return the splits from which the split at the end of a path takes its verdict.
 
@@ -289,18 +281,14 @@ class Gateways:
         for visit in visits:
             gateway = self._gateway(visit)
             passed_gateways[id(gateway)] = gateway
-            self._add_passage(_Passage(put, kind, visit, gateway), routed.total())
-
-    def _add_passage(self, passage: _Passage, messages: int) -> None:
-        """Note that messages passed a gateway, or count them as unplaced if no host is known."""
-        gateway = passage.gateway
-        gateway.places.add(passage.place)
-        # A visit has no host if the record does not show where the gateway sent the message.
-        if passage.visit.host:
-            gateway.is_inferred |= not passage.visit.is_traced
-            self._passages.append(passage)
-        else:
-            gateway.split.unplaced += messages
+            passage = _Passage(put, kind, visit, gateway)
+            gateway.places.add(passage.place)
+            # A visit has no host if the record does not show where the gateway sent the message.
+            if visit.host:
+                gateway.is_inferred |= not visit.is_traced
+                self._passages.append(passage)
+            else:
+                gateway.split.unplaced += routed.total()
 
     def _gateway(self, visit: Visit) -> _Gateway:
         """Return the gateway whose split a visit counts for, and create it if it is new.
@@ -329,7 +317,9 @@ class Gateways:
         # The blank name only keeps the list from being empty.
         names = ["", *{split.put.object_name for split in self.splits}]
         chosen = later.where(~F.col(c.BOUND) & F.col(c.OBJECT_NAME).isin(names))
-        routed = _count_routed(chosen)
+        routed: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+        for *place, host, count in chosen.groupBy(*_PLACE, c.DEST_QMGR).count().dropna().collect():
+            routed[tuple(place)][host] = count
         for gateway in self._gateways.values():
             split = gateway.split
             counts = sum((routed[place] for place in gateway.places), Counter[str]())

@@ -161,8 +161,11 @@ def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:
     """
     usable = _complete_counts(to_nullable_pandas(counts))
     whole = replace(lake, span=ALL_TIME)  # MQ can count a put from just before an interval.
-    # The routed messages are counted between the edges of MQ's intervals.
-    table = compare_counts(usable, count_routed(whole, _interval_edges(usable)))
+    # The routed messages are counted between the edges of MQ's intervals. MQ can count a put near
+    # an edge in the neighbouring interval, and EDGE_MICROS is the margin for that.
+    ends = pd.concat([usable[name] for name in _TIMES]).unique().tolist()
+    edges = sorted({at + offset for at in ends for offset in (-EDGE_MICROS, 0, EDGE_MICROS)})
+    table = compare_counts(usable, count_routed(whole, edges))
     for name in _TIMES:
         table[name] = pd.to_datetime(table[name], unit="us").dt.strftime("%Y-%m-%dT%H:%M:%SZ")
     table = table.astype(dict.fromkeys(_COUNT_COLUMNS, "int64"))
@@ -188,13 +191,3 @@ def _complete_counts(counts: pd.DataFrame) -> pd.DataFrame:
     usable = usable[usable["from_time"] < usable["to_time"]]
     greatest_first = usable.sort_values("messages", ascending=False)
     return greatest_first.drop_duplicates(subset=list(OBSERVED_COUNTS.keys)).sort_index()
-
-
-def _interval_edges(counts: pd.DataFrame) -> list[int]:
-    """Return the start and end times of MQ's statistics intervals, each also ±`EDGE_MICROS`.
-
-    MQ can count a put near an edge in the neighbouring interval, and EDGE_MICROS is the margin for
-    that.
-    """
-    ends = pd.concat([counts[name] for name in _TIMES]).unique().tolist()
-    return sorted({at + offset for at in ends for offset in (-EDGE_MICROS, 0, EDGE_MICROS)})

@@ -45,7 +45,12 @@ def forwarded_messages(
     that waited are left out, because they were forwarded under another snapshot.
     """
     hops = predicted.hops.where(period.condition())
-    rows = _reaching_a_gateway(predicted.outcomes.where(period.condition()), hops)
+    # Keep the outcomes whose plan leads to a later hop that sends a message on, or is bound.
+    outcomes = predicted.outcomes.where(period.condition())
+    onward = hops.where((F.col(hop_columns.HOP) > 1) & (~F.col(c.IS_LOCAL) | F.col(c.BOUND)))
+    first_plans = onward.select(hop_columns.FIRST_PLAN_ID).distinct()
+    rows = outcomes.withColumn(hop_columns.FIRST_PLAN_ID, F.col(c.PLAN_ID))
+    rows = rows.join(first_plans, hop_columns.FIRST_PLAN_ID)
     if has_held(lake):
         rows = without_held(lake, rows, only_waits=True)
     queues = lake.read_or_empty(QUEUES.name).select(c.QUEUE).distinct()
@@ -62,14 +67,6 @@ def forwarded_messages(
     rows = rows.join(_routes_by_id(lake), c.MESSAGE_ID, "left").fillna({c.BIND: ""})
     rows = rows.withColumn(c.RECORDED_ROUTE, F.coalesce(c.RECORDED_ROUTE, "by_id"))
     return rows.dropna(subset=[c.RECORDED_ROUTE]).select(*_KEY, *KIND, c.GROUP_ID, FINAL_QMGR)
-
-
-def _reaching_a_gateway(outcomes: DataFrame, hops: DataFrame) -> DataFrame:
-    """Keep the outcomes whose plan leads to a later hop that sends a message on, or is bound."""
-    onward = hops.where((F.col(hop_columns.HOP) > 1) & (~F.col(c.IS_LOCAL) | F.col(c.BOUND)))
-    first_plans = onward.select(hop_columns.FIRST_PLAN_ID).distinct()
-    rows = outcomes.withColumn(hop_columns.FIRST_PLAN_ID, F.col(c.PLAN_ID))
-    return rows.join(first_plans, hop_columns.FIRST_PLAN_ID)
 
 
 def _with_columns_of(rows: DataFrame, other: DataFrame, names: Sequence[str]) -> DataFrame:

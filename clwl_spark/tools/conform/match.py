@@ -145,7 +145,10 @@ def match_records(lake: TableSource, outcomes: DataFrame, selection: RecordFilte
         if has_seq:
             parts += _match_by_put_seq(lake, records, outcomes)
         else:
-            parts += _match_by_message_id(records, outcomes)
+            no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
+            usable = _comparable_records(records).where(no_seq).drop(c.PUT_SEQ)
+            routed = outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ))
+            parts += _match_distinct(usable, routed, c.MESSAGE_ID)
     parts.append(_unmatchable_records(records))
     pairs = reduce(DataFrame.unionByName, parts)
     return pairs.where(selection.condition())
@@ -243,13 +246,6 @@ def _match_by_put_seq(
     if _has_publications(lake) or not _repeated_keys(routed, c.PUT_SEQ).isEmpty():
         return _match_distinct(usable, routed, c.PUT_SEQ)
     return [_join_outcomes(usable, routed, c.PUT_SEQ).select(*_COLUMNS)]
-
-
-def _match_by_message_id(records: DataFrame, outcomes: DataFrame) -> Sequence[DataFrame]:
-    """Join the observed routes that have no put_seq to their predictions by message_id."""
-    no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
-    usable = _comparable_records(records).where(no_seq).drop(c.PUT_SEQ)
-    return _match_distinct(usable, outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ)), c.MESSAGE_ID)
 
 
 def _match_distinct(records: DataFrame, outcomes: DataFrame, key: str) -> Sequence[DataFrame]:

@@ -172,7 +172,6 @@ class Conformity:
         ]
 
     def to_json(self) -> Row:
-        """Return the document of `clwl conform --json`."""
         names = (
             "seen", "compared", "agree", "by_object", "by_queue_manager", "by_channel",
             "not_compared", "verdict", "conforming", "undecided",

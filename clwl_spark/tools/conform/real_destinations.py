@@ -393,12 +393,6 @@ def _simulated_ends(hops: DataFrame) -> DataFrame:
     )
 
 
-def _is_topic_by_plan(lake: Lake) -> DataFrame:
-    is_topic = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.isnotnull(c.TOPICSTR)
-    by_plan = lake.read_or_empty(ROUTE_PLANS.name).groupBy(c.PLAN_ID)
-    return by_plan.agg(F.max(is_topic).alias("is_topic"))
-
-
 def _with_predictions(
     lake: Lake, puts: DataFrame, predicted: Prediction, period: RecordFilter, selected: str | None
 ) -> DataFrame:
@@ -410,9 +404,12 @@ def _with_predictions(
     same_put = [*_KEY, c.OBJECT_NAME]
     outcomes = predicted.outcomes.where(period.condition())
     puts = puts.join(outcomes.drop(c.MESSAGE_ID).dropDuplicates(same_put), same_put, "left")
+    is_topic = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.isnotnull(c.TOPICSTR)
+    by_plan = lake.read_or_empty(ROUTE_PLANS.name).groupBy(c.PLAN_ID)
+    topic_plans = by_plan.agg(F.max(is_topic).alias("is_topic"))
     puts = (
         puts.join(_simulated_ends(predicted.hops.where(period.condition())), _KEY, "left")
-        .join(_is_topic_by_plan(lake), c.PLAN_ID, "left")
+        .join(topic_plans, c.PLAN_ID, "left")
         .join(shared_plans(lake, selected), c.PLAN_ID, "left")
     )
 

@@ -70,7 +70,9 @@ def follow_record(
         # The first hop did not arrive from anywhere, so it is never a visit.
         can_forward = valid_hosts(hop) - {put.qmgr}
         if arrived_by and can_forward:
-            is_traced = _is_traced(record, put.qmgr, host)
+            # A record has a put on the host only if loading had to derive the gateway's put from
+            # that arrival. If the host is the gateway itself, that put is the gateway's own.
+            is_traced = host == put.qmgr or all(recorded.qmgr != host for recorded in record)
             visits.append(Visit(hop, host, is_traced, *_channel_handle(paths, hop, arrived_by)))
 
         transfer = _transfer_to(flow_hop, host)
@@ -85,13 +87,6 @@ def follow_record(
         put = transfer.next_hop
         arrived_by = transfer
     return visits, None
-
-
-def _is_traced(record: Sequence[RecordedPut], gateway: str, host: str | None) -> bool:
-    """Return whether a gateway's own record shows the host, and not only an arrival there."""
-    # A record has a put on the host only if loading had to derive the gateway's put from that
-    # arrival. If the host is the gateway itself, that put is the gateway's own.
-    return host == gateway or all(recorded.qmgr != host for recorded in record)
 
 
 def _recorded_host(paths: Paths, hop: Hop, record: Sequence[RecordedPut]) -> str | None:

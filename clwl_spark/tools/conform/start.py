@@ -118,12 +118,19 @@ def initial_counters(choices: Sequence[_Choice], *, by_factor: bool) -> list[Row
     The order of first use gives the sequence numbers. Each weighted choice then sets a minimum
     for how far the other channels' factors were ahead of the chosen one's at the start.
     """
-    numbers = _sequence_numbers(choices)
+    # Number the channels in order of first use, with those that are never chosen last.
+    used = [chosen for chosen, _ in choices]
+    eligible = [channel for _, weights in choices for channel in weights]
+    numbers = {channel: at for at, channel in enumerate(dict.fromkeys(used + eligible), 1)}
     leads = _minimum_leads(choices, numbers, by_factor=by_factor)
     if leads is None:
         return []
 
-    factors = _lowest_factors(list(numbers), leads)
+    # Raise the initial factors from 0 until every lead is met, if possible (Bellman-Ford).
+    factors = dict.fromkeys(numbers, 0)
+    for _ in numbers:
+        for (chosen, other), lead in leads.items():
+            factors[other] = max(factors[other], factors[chosen] + lead)
     # If a minimum is still not met, the choices contradict each other.
     if any(factors[other] - factors[chosen] < lead for (chosen, other), lead in leads.items()):
         return []
@@ -136,13 +143,6 @@ def initial_counters(choices: Sequence[_Choice], *, by_factor: bool) -> list[Row
         }
         for qmgr, channel in sorted(numbers)
     ]
-
-
-def _sequence_numbers(choices: Sequence[_Choice]) -> dict[_Channel, int]:
-    """Number the channels from 1 in order of first use, with those that are never chosen last."""
-    used = [chosen for chosen, _ in choices]
-    eligible = [channel for _, weights in choices for channel in weights]
-    return {channel: at for at, channel in enumerate(dict.fromkeys(used + eligible), 1)}
 
 
 def _minimum_leads(
@@ -173,12 +173,3 @@ def _minimum_leads(
         last_used[chosen] = turn
         factor_growth[chosen] += LARGEST_STEP // weights[chosen]
     return leads
-
-
-def _lowest_factors(channels: Sequence[_Channel], leads: _Leads) -> dict[_Channel, int]:
-    """Raise the initial factors from 0 until every lead is met, if possible (Bellman-Ford)."""
-    factors = dict.fromkeys(channels, 0)
-    for _ in channels:
-        for (chosen, other), lead in leads.items():
-            factors[other] = max(factors[other], factors[chosen] + lead)
-    return factors

@@ -97,7 +97,6 @@ def _is_connect(denial: _Denial, values: dict[str, str]) -> bool:
 def _denial_finding(
     denial: _Denial, events: Sequence[LogEvent], meaning: Meaning, values: dict[str, str]
 ) -> Finding:
-    """Build the finding for a denial, by filling `values` into the texts of its `meaning`."""
     qmgr, kind, user, name = denial
     # The finding names the user if a connection was denied, and otherwise the object or the
     # channel.
@@ -239,7 +238,12 @@ def _with_grants(finding: Finding, user: str, events: Sequence[LogEvent]) -> Fin
     """Add a user's missing permissions, and SET AUTHREC commands for them, to a 2035 finding."""
     missing = _missing_permissions(events)
     requested = set[str]().union(*missing.values())
-    summary = _describe_missing(user, missing)
+    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
+    lacks = "; ".join(_describe_lack(name, kind, missing[name, kind]) for name, kind in objects)
+    if len(missing) > len(objects):
+        lacks += f"; and authority for {len(missing) - len(objects):,} more"
+    who = f"User {user}" if user else "A user"
+    summary = f"{who} lacks {lacks}, so its calls fail with 2035."
     fix = _grant_advice(user, missing, requested)
 
     # Lower the impact if the denial may not stop any message.
@@ -259,16 +263,6 @@ def _with_grants(finding: Finding, user: str, events: Sequence[LogEvent]) -> Fin
         "ENTAUTH", PRINCIPAL=user or ..., **_name_and_type("OBJNAME", name, kind)
     )
     return replace(finding, summary=summary, fix=fix + _GROUP_NOTE, impact=impact, confirm=confirm)
-
-
-def _describe_missing(user: str, missing: dict[tuple[str, str], set[str]]) -> str:
-    """Return the sentence on what a user lacks. `missing` is by object name and type."""
-    objects = sorted(missing)[:_MAX_OBJECTS_LISTED]
-    lacks = "; ".join(_describe_lack(name, kind, missing[name, kind]) for name, kind in objects)
-    if len(missing) > len(objects):
-        lacks += f"; and authority for {len(missing) - len(objects):,} more"
-    who = f"User {user}" if user else "A user"
-    return f"{who} lacks {lacks}, so its calls fail with 2035."
 
 
 def _grant_advice(user: str, missing: dict[tuple[str, str], set[str]], requested: set[str]) -> str:

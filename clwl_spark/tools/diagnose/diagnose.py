@@ -103,12 +103,19 @@ def diagnose_evidence(
 
     failed_puts = [*symptom.failures(), *estate.failures]
     logged = log_findings(files.logs, estate.status_of)
+    failures = [*failed_puts, *browsed_failures(files.browsed)]
+    # A finding that has `retry` or is `established` was checked against the definitions. It is
+    # downgraded if a queue manager's name in them was only guessed.
+    of_puts = [
+        estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
+        for finding in failure_findings(failures, estate.paths, estate.find_stored)
+    ]
     findings = [
         *estate.found.findings,
         *resolve_logged_queues(logged, files.logs, estate.paths, estate.find_stored),
         *_failed_call_findings(estate, files, symptom),
         *estate.events,
-        *_failed_put_findings(estate, [*failed_puts, *browsed_failures(files.browsed)]),
+        *of_puts,
     ]
     # Merge symptoms into their causes, and add the applications whose messages met each cause.
     merged = [
@@ -154,16 +161,6 @@ def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom
     # manager's name in them was only guessed.
     return [
         estate.guesses.applied_to(finding) if finding.retry else finding for finding in findings
-    ]
-
-
-def _failed_put_findings(estate: Estate, failures: list[Failure]) -> list[Finding]:
-    """Explain the puts that were refused, and the messages that were dead-lettered or wait."""
-    # A finding that has `retry` or is `established` was checked against the definitions. It is
-    # downgraded if a queue manager's name in them was only guessed.
-    return [
-        estate.guesses.applied_to(finding) if finding.retry or finding.established else finding
-        for finding in failure_findings(failures, estate.paths, estate.find_stored)
     ]
 
 

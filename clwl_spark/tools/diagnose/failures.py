@@ -219,6 +219,10 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
     # Browsed dead letters explain the vaguer findings that this queue manager, or an unnamed one,
     # has dead letters.
     dead_letters = (("dead letters", put.qmgr), ("dead letters", ""))
+    command = commands.display("QUEUE", put.object_name or "*", "CLUSINFO", "ALL")
+    if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
+        command = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
+    confirm = f"{command} on {put.qmgr}" if put.qmgr else command
     return Finding(
         f"reason-{code}",
         put.qmgr,
@@ -226,7 +230,7 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
         summary,
         fix,
         established=False,
-        confirm=_command_to_confirm(put, code),
+        confirm=confirm,
         evidence=(failure.evidence,),
         held=failure.messages,
         depth=Depth.HINT if is_denied else Depth.ERROR,
@@ -246,14 +250,6 @@ def _describe_failed_put(failure: Failure, code: int) -> str:
         return f"{count} from {put.qmgr} to {put.target} failed with {reason}."
     count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
     return f"{count} for {put.target} {verb} dead-lettered with {reason}."
-
-
-def _command_to_confirm(put: Put, code: int) -> str:
-    """Return the DISPLAY command that shows the object behind a failed put's reason code."""
-    command = commands.display("QUEUE", put.object_name or "*", "CLUSINFO", "ALL")
-    if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
-        command = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
-    return f"{command} on {put.qmgr}" if put.qmgr else command
 
 
 def _replay_failure(

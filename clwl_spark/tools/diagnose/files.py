@@ -267,7 +267,10 @@ class _Sorter:
 
         blocks = decode_blocks(head, rest, self.encoding) if len(head) == _BLOCK else iter([text])
         if not self._classify(blocks, name, is_configuration=is_configuration):
-            self._add_without_evidence(name, path)
+            if path is None or name.lower().endswith(_NO_TRAFFIC):
+                self.found.not_recognized(name)
+            else:
+                self.found.traffic.append((name, path))
 
     def _list_traffic_or_binary(self, name: str, path: Path, head: bytes, text: str) -> bool:
         """Record a file as traffic or as an unrecognized binary; return False if it is neither.
@@ -282,13 +285,6 @@ class _Sorter:
             self.found.not_recognized(name)
             return True
         return False
-
-    def _add_without_evidence(self, name: str, path: Path | None) -> None:
-        """List a text without logs or definitions as possible traffic, or else as unrecognized."""
-        if path is None or name.lower().endswith(_NO_TRAFFIC):
-            self.found.not_recognized(name)
-        else:
-            self.found.traffic.append((name, path))
 
     def _classify(self, blocks: Iterator[str], name: str, *, is_configuration: bool) -> bool:
         """Collect a file's logs, browsed messages and definitions; return whether it has any.

@@ -285,7 +285,6 @@ class _Failure:
 
     @property
     def has_abended(self) -> bool:
-        """Whether this attempt ended abnormally."""
         return _latest(self.errors, "abend") != _NEVER
 
     @property
@@ -419,7 +418,6 @@ def _cases_by_later_success(failure: _Failure) -> list[_Case]:
 
 
 def _cases_by_status(failure: _Failure) -> list[_Case]:
-    """List the cases that the channel's captured status decides."""
     is_running = failure.history.status == "RUNNING"
     shows_restart = failure.cause.log.is_timed and failure.has_started_since
     log_agrees = shows_restart or not failure.has_abended

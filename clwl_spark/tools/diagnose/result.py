@@ -118,7 +118,12 @@ class Diagnosis:
         """Return the verdict that the findings give, before the lake's doubts are considered."""
         harms = [cause for cause in self.causes if cause.verdict == Verdict.HARM]
         if harms:
-            return Assessment(Verdict.HARM, _describe_harm(harms))
+            which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
+            lost = "some messages do not arrive"
+            # An estimate concerns only puts that were made under another configuration.
+            if all(harm.is_estimate for harm in harms):
+                lost = "some puts of other times would not arrive under this configuration"
+            return Assessment(Verdict.HARM, f"{lost}, and {which} concerns {harms[0].name}.")
         doubt = self._reason_for_unknown()
         if doubt:
             return Assessment(Verdict.UNKNOWN, f"no harm is established, but {doubt}.")
@@ -142,7 +147,6 @@ class Diagnosis:
         return ""
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl diagnose --json`."""
         return {
             **self.assessment.to_json(),
             "snapshot_id": self.snapshot_id,
@@ -165,16 +169,6 @@ class Diagnosis:
             "skipped": [problem._asdict() for problem in self.skipped.listed],
             "skipped_count": self.skipped.count,
         }
-
-
-def _describe_harm(harms: Sequence[Finding]) -> str:
-    """Return the reason for the verdict "harm". The largest of `harms` is the first."""
-    which = "the cause" if len(harms) == 1 else f"the largest of {len(harms):,} causes"
-    lost = "some messages do not arrive"
-    # An estimate concerns only puts that were made under another configuration.
-    if all(harm.is_estimate for harm in harms):
-        lost = "some puts of other times would not arrive under this configuration"
-    return f"{lost}, and {which} concerns {harms[0].name}."
 
 
 def _describe_harmless(causes: Sequence[Finding]) -> str:

@@ -418,7 +418,10 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     if hop.plan[c.KIND] != PlanKind.QUEUE or priority > _HIGHEST_PRIORITY:
         return
 
-    cluster = _unused_cluster_name(network)
+    names = (f"OWN{number}" for number in count(1))
+    cluster = next(
+        name for name in names if not network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [name])
+    )
     members = _new_members(network, cluster, routes, hop.place.qmgr)
     # The first two hosts become the full repositories. Each member gets a CLUSSDR to one of them.
     repositories = [*routes][:2]
@@ -472,13 +475,6 @@ def _define_sender(partner: _NewMember, cluster: str) -> str:
         CLUSTER=cluster,
         CONNAME=address,
         SSLCIPH=partner.model.get(c.SSLCIPH) or None,
-    )
-
-
-def _unused_cluster_name(network: Network) -> str:
-    names = (f"OWN{number}" for number in count(1))
-    return next(
-        name for name in names if not network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [name])
     )
 
 

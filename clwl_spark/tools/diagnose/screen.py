@@ -174,7 +174,6 @@ def _cause_heading(number: int, cause: Finding) -> Text:
 
 
 def _labelled_lines(label: str, texts: Iterable[object]) -> Iterator[Text]:
-    """Yield a line with the label for each text that is not blank."""
     for text in texts:
         if text:
             yield Text.assemble((f"   {label + ':':7}", "dim"), str(text))

@@ -127,7 +127,6 @@ class PutDiagnosis(Diagnosis):
     split: PutSplit
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl diagnose --json`."""
         return {**super().to_json(), "split": self.split.to_json()}
 
 

@@ -121,7 +121,11 @@ def _hop_findings(
     `reported` has the queue manager and name of each excluded queue that already has a finding.
     """
     network = usage.network
-    reached = _qmgrs_considered(flow)
+    # These queue managers are on the put's path, or are candidates at one of its hops.
+    reached = set()
+    for hop in flow.hops:
+        reached.add(hop.place.qmgr)
+        reached.update(candidate[c.DEST_QMGR] for candidate in hop.candidates)
     for hop, planned in _deciding_hops(network, flow):
         findings = [
             *_local_preference_findings(network, hop, planned),
@@ -140,15 +144,6 @@ def _hop_findings(
         # column.
         superseded_kinds = {_RESTS_ON.get(column) for _, column in stale_columns(network, hop)}
         yield from (finding for finding in findings if finding.kind not in superseded_kinds)
-
-
-def _qmgrs_considered(flow: Flow) -> set[str]:
-    """Return the queue managers that a put passes, or that are candidates at one of its hops."""
-    qmgrs = set()
-    for hop in flow.hops:
-        qmgrs.add(hop.place.qmgr)
-        qmgrs.update(candidate[c.DEST_QMGR] for candidate in hop.candidates)
-    return qmgrs
 
 
 def _scope_findings(paths: Paths, flow: Flow) -> Iterator[Finding]:
@@ -371,7 +366,6 @@ def _several_receivers_findings(
 
 
 def _clwlmruc_findings(network: Network, hop: Hop) -> Iterator[Finding]:
-    """Yield a finding if CLWLMRUC keeps messages from some routes."""
     qmgr = hop.place.qmgr
     row = network.snapshot.qmgr(qmgr)
     # CLWLMRUC either eliminates a candidate, or leaves a route without a share.

@@ -337,7 +337,10 @@ def waiting_by_channel(
 
     Source: SEMANTICS 8 ("Who waits").
     """
-    waits = _known_waits(lake, down, until)
+    # A channel is left out if nothing shows which of its messages are unsent.
+    events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
+    filters = zip(down, waiting_filters(lake, events), strict=True)
+    waits = {sender: waiting for sender, waiting in filters if waiting.is_known}
     # A backlog is read from the lake's stored waits, or else inferred from the outcomes.
     stored = _stored_backlogs(lake, down, puts, until) if has_held(lake) else []
     # The lake's waits do not apply if they are out of date. The backlogs of these channels are then
@@ -350,19 +353,6 @@ def waiting_by_channel(
         [*stored, *inferred],
         key=lambda backlog: (-backlog.messages, backlog.qmgr, backlog.channel, backlog.xmitq or ""),
     )
-
-
-def _known_waits(
-    lake: Lake, down: Mapping[tuple[str, str], ChannelState], until: int
-) -> dict[tuple[str, str], WaitingFilter]:
-    """Return a filter for the unsent messages of each channel in `down`, at the time `until`.
-
-    The keys are (queue manager, channel). A channel is left out if nothing shows which of its
-    messages are unsent.
-    """
-    events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
-    filters = zip(down, waiting_filters(lake, events), strict=True)
-    return {sender: waiting for sender, waiting in filters if waiting.is_known}
 
 
 def _stored_backlogs(

@@ -388,7 +388,6 @@ def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
 
 
 def _reader_steps(puts: Sequence[IncidentPut]) -> Iterator[str]:
-    """Yield a step if the puts go to queues that no application reads."""
     readers = (reader for put in puts for reader in put.readers)
     unread = instances_text(ReaderState.NO_READER, readers)
     if unread:
@@ -472,9 +471,14 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
     puts = inquiry.compare_first_hops()
 
     # Find the changes that can be at fault, and what became of the messages.
-    waiting = inquiry.waiting_messages(puts)
+    senders = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
+    down = down_channels(inquiry.lake, inquiry.after, senders)
+    waiting = waiting_by_channel(inquiry.lake, down, inquiry.selected, inquiry.span.last)
     history, changes_on_paths = inquiry.changes(puts, flows)
-    bound = inquiry.bound_messages(puts)
+    lost = {
+        (put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in _lost_ways(puts)
+    }
+    bound = _bound_to_lost_routes(bound_off_route(inquiry.lake, inquiry.counts), lost)
     routed = inquiry.dispositions()
 
     fixes = [*dict.fromkeys(path_fixes(flows, puts))][:_MAX_FIXES]
@@ -578,12 +582,6 @@ class _Investigation:
             puts.append(replace(put, readers=readers_for_put(planned)))
         return puts
 
-    def waiting_messages(self, puts: Sequence[IncidentPut]) -> list[WaitingMessages]:
-        """Count the messages that wait for the puts' channels at the end of the period."""
-        senders = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
-        down = down_channels(self.lake, self.after, senders)
-        return waiting_by_channel(self.lake, down, self.selected, self.span.last)
-
     def changes(
         self, puts: Sequence[IncidentPut], flows: FlowComparison
     ) -> tuple[ChangeHistory, list[Change]]:
@@ -608,13 +606,6 @@ class _Investigation:
             period, lambda: self.rules, names=names, sender=self.selected.qmgr
         )
         return with_undo(self.lake, changes)
-
-    def bound_messages(self, puts: Sequence[IncidentPut]) -> list[BoundMessages]:
-        """Count the messages that a binding kept on one of the puts' lost routes."""
-        lost = {
-            (put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in _lost_ways(puts)
-        }
-        return _bound_to_lost_routes(bound_off_route(self.lake, self.counts), lost)
 
     def dispositions(self) -> DispositionCounts:
         """Count the period's messages by how they ended."""

@@ -175,7 +175,6 @@ class Incident:
     shares: HostShares = field(default_factory=HostShares)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl incident --json`."""
         plain = ("object_name", "since", "until", "before", "after", "between", "changes")
         return {
             **self.comparison.to_json(),

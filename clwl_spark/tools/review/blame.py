@@ -100,7 +100,13 @@ class Blame:
 
     def edits_behind_obstacle(self, obstacle: Obstacle) -> list[Edit]:
         """Return the changed objects and authority records that can be why a channel is blocked."""
-        objects = _objects_checked_for(obstacle)
+        objects = {
+            (row[c.QMGR], row[column])
+            for row, _ in obstacle.evidence
+            for column in (c.CHANNEL, c.QUEUE, c.LISTENER)
+            if column in row
+        }
+        objects.add((obstacle.owner, obstacle.object))
         return [edit for edit in self._every_edit if _can_cause(edit, obstacle, objects)]
 
     def is_edited(self, qmgr: str, name: str) -> bool:
@@ -308,17 +314,6 @@ def _obstacles_causing(ending: Ending, flow: Flow) -> set[Obstacle]:
         for obstacle in crossing.check.obstacles
         if (obstacle.cause, obstacle.owner, obstacle.object) == fault
     }
-
-
-def _objects_checked_for(obstacle: Obstacle) -> set[tuple[str, str]]:
-    """Return the queue manager and name of an obstacle's object, and of those in its evidence."""
-    objects = {
-        (row[c.QMGR], row[column])
-        for row, _ in obstacle.evidence
-        for column in (c.CHANNEL, c.QUEUE, c.LISTENER)
-        if column in row
-    }
-    return objects | {(obstacle.owner, obstacle.object)}
 
 
 def _can_cause(edit: Edit, obstacle: Obstacle, objects: set[tuple[str, str]]) -> bool:

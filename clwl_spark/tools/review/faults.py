@@ -355,7 +355,12 @@ class NewFaults:
         for fault in faults:
             is_certain = any(affected.names in certain for affected in fault.flows)
             verdict = Verdict.HARM if is_certain else Verdict.UNKNOWN
-            causes = self._causes_of_length(by_names[fault.flows[0].names])
+            # Blame the commands that set MAXMSGL on the path, or else those that changed the flow.
+            change = by_names[fault.flows[0].names]
+            edits = self._maxmsgl_edits
+            path = sorted(stages(self.effect.changed, change.after))
+            on_path = [edits[stage].cause for stage in path if stage in edits]
+            causes = on_path or self.blame.causes(change)
             finding = _as_change(Kind.LIMIT, verdict, fault, causes)
             yield named(finding, Put(fault.qmgr, fault.object))
 
@@ -403,13 +408,6 @@ class NewFaults:
             return any(stage.name and stage in self._maxmsgl_edits for stage in path)
 
         return {put: limit for put, limit in lengths.accepted.items() if is_unserved(changes[put])}
-
-    def _causes_of_length(self, change: FlowChange) -> Sequence[Cause]:
-        """Return the commands that set MAXMSGL on a flow's path, or else those that changed it."""
-        edits = self._maxmsgl_edits
-        path = sorted(stages(self.effect.changed, change.after))
-        causes = [edits[stage].cause for stage in path if stage in edits]
-        return causes or self.blame.causes(change)
 
     def of_lower_limits(self) -> Iterator[Concern]:
         """Yield each object that takes over a flow's messages, but allows fewer or shorter ones."""

@@ -161,7 +161,8 @@ class FlowReview:
         # The change sends the put to a new target, where it fails. That can be intended only if the
         # target is disabled or stopped for now, so the user must name the target too.
         if ending.is_harm and self.blame.is_redirected(change.after, ending):
-            return _is_switched_off_and_named(acceptance, ending) and is_put_named
+            is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
+            return is_off and acceptance.covers(Put(ending.owner, ending.object)) and is_put_named
         return is_put_named
 
     def _is_subscription_named(self, acceptance: Acceptance, subscription: Subscription) -> bool:
@@ -178,7 +179,12 @@ class FlowReview:
 
     def _classify_differences(self, change: FlowChange) -> list[_Difference]:
         """List a change's effects on a put: failures, unknowns, repairs, diversions, new shares."""
-        harm = self._harm_of_change(change)
+        harm = {
+            ending: share
+            for ending, share in change.new_harm.items()
+            if not self._is_inherited(change, ending)
+        }
+        harm |= self._failed_repairs(change)
         is_delay = bool(harm) and self._is_unused_route(change, harm)
         harm_verdict = Verdict.OK if is_delay else Verdict.HARM
         unknowns, new_remote_names = _split_unknowns(change)
@@ -197,15 +203,6 @@ class FlowReview:
         if moved and not (change.is_new or is_explained):
             differences.append(_Difference(Kind.SHIFTED, Verdict.OK, change, moved))
         return differences
-
-    def _harm_of_change(self, change: FlowChange) -> dict[Ending, float]:
-        """Return the failures of a put that are the change's fault, with their shares."""
-        harm = {
-            ending: share
-            for ending, share in change.new_harm.items()
-            if not self._is_inherited(change, ending)
-        }
-        return harm | self._failed_repairs(change)
 
     def _failed_repairs(self, change: FlowChange) -> dict[Ending, float]:
         """Return the failures that remain although the change gives a failing put a new target.
@@ -297,7 +294,10 @@ class FlowReview:
             if not _is_another_instance(change, ending, lost):
                 yield _Difference(Kind.DIVERTED, Verdict.HARM, change, share, ending)
             elif _intercepts(change, ending, shifts):
-                verdict = _interception_verdict(change, ending)
+                # Every new host of a cluster queue keeps its own puts. That is harm only if the
+                # recorded traffic shows that it makes some.
+                is_unused_own_put = ending.qmgr == change.put.qmgr and not change.messages
+                verdict = Verdict.OK if is_unused_own_put else Verdict.HARM
                 yield _Difference(Kind.DIVERTED, verdict, change, share, ending)
 
     def _takes_over_messages(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
@@ -340,15 +340,10 @@ class FlowReview:
             old = earlier.get(put, ())
             # A flow that only moves from one single host to another is no more exposed.
             if len(now[put]) > len(old):
-                points = self._describe_points(
-                    {point.name for point in now[put] if point not in old}
-                )
+                names = {point.name for point in now[put] if point not in old}
+                qmgrs = join_names(names & self.effect.changed.defined)
+                points = qmgrs or f"channel {join_names(names)}"
                 yield _Difference(Kind.SINGLE_POINT, Verdict.OK, narrowed[put], 1.0, points=points)
-
-    def _describe_points(self, names: set[str]) -> str:
-        """Name the queue managers among some single points of failure, or else the channels."""
-        qmgrs = join_names(names & self.effect.changed.defined)
-        return qmgrs or f"channel {join_names(names)}"
 
 
 def _works_with_fewer_routes(change: FlowChange) -> bool:
@@ -362,12 +357,6 @@ def _is_channel_named(acceptance: Acceptance, ending: Ending) -> bool:
     """Return whether a name pattern covers an ending's channel, or the object at fault on it."""
     at_fault = Put(ending.owner, ending.object)
     return acceptance.covers(at_fault) or acceptance.covers(Put(ending.owner, ending.channel))
-
-
-def _is_switched_off_and_named(acceptance: Acceptance, ending: Ending) -> bool:
-    """Return whether messages fail at a disabled or stopped object that the user has accepted."""
-    is_off = ending.reason in _DISABLED or ending.cause in ("GET_DISABLED", "CHANNEL_DOWN")
-    return is_off and acceptance.covers(Put(ending.owner, ending.object))
 
 
 def _split_unknowns(change: FlowChange) -> tuple[dict[Ending, float], dict[Ending, float]]:
@@ -415,14 +404,6 @@ def _intercepts(change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
     """Return whether a new destination keeps messages that used to pass through its host."""
     is_new = not shifts[ending.qmgr, ending.queue].old
     return is_new and any(hop.place.qmgr == ending.qmgr for hop in change.before.hops)
-
-
-def _interception_verdict(change: FlowChange, ending: Ending) -> Verdict:
-    """Return the verdict on a new instance that keeps messages which used to pass through it."""
-    # Every new host of a cluster queue keeps its own puts. That is harm only if the recorded
-    # traffic shows that it makes some.
-    is_unused_own_put = ending.qmgr == change.put.qmgr and not change.messages
-    return Verdict.OK if is_unused_own_put else Verdict.HARM
 
 
 def _had_fault(change: FlowChange, ending: Ending, share: float) -> bool:
@@ -652,14 +633,6 @@ def _describe_part(difference: _Difference, ending: Ending) -> str:
     return ""
 
 
-def _describe_former_destinations(change: FlowChange) -> str:
-    """Name the destinations that a put no longer reaches, or else all that it used to reach."""
-    old = {*change.before.eventual, *change.before.streamed}
-    new = {*change.after.eventual, *change.after.streamed}
-    former = (old - new) or change.before.eventual
-    return join_names(_describe_destination(end) for end in former if not end.is_harm)
-
-
 def _describe_difference(difference: _Difference) -> str:
     """Describe in a clause what happens to one put's messages after a change."""
     change = difference.change
@@ -676,7 +649,11 @@ def _describe_difference(difference: _Difference) -> str:
         return f"cannot confirm that {messages} arrive: {ending.detail}"
     messages = _describe_part(difference, ending) + messages
     if difference.kind == Kind.DIVERTED:
-        earlier = _describe_former_destinations(change)
+        # Name the destinations that the put no longer reaches, or else all that it used to reach.
+        old = {*change.before.eventual, *change.before.streamed}
+        new = {*change.after.eventual, *change.after.streamed}
+        former = (old - new) or change.before.eventual
+        earlier = join_names(_describe_destination(end) for end in former if not end.is_harm)
         itself = ", the sender itself," if ending.qmgr == put.qmgr else ""
         return f"{messages} now end on {_describe_destination(ending)}{itself} instead of {earlier}"
     if difference.kind == Kind.REPAIRED:

@@ -32,7 +32,6 @@ from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.input_files import (
-    Sources,
     find_definition_sources,
     find_sources,
     parse_each_file,
@@ -594,20 +593,15 @@ def read_script_files(scripts: Sequence[Path], encoding: str | None = None) -> S
     sources = replace(find_definition_sources(scripts, None, encoding), parse=keep)
     texts.skipped |= {skipped.file: skipped.why for skipped in sources.skipped}
     readings = parse_each_file(sources, ignore_progress)  # This calls `keep`.
-    _check_scripts_were_read(sources, readings)
-    if not any(text.strip() for text in texts.values()):
-        raise InputError(f"--script {sources.named} contains no MQSC")
-    return texts
-
-
-def _check_scripts_were_read(sources: Sources, readings: Sequence[FileReading]) -> None:
-    """Raise InputError for the first script that could not be read."""
     unread = [(reject.file, reject.reason) for reading in readings for reject in reading.rejects]
     # A `passed` file is one that cannot be opened, such as a pipe.
     unread += [(passed.file, passed.why) for passed in sources.passed]
     if unread:
         file, why = unread[0]
         raise InputError(f"the script {file} is {why}")
+    if not any(text.strip() for text in texts.values()):
+        raise InputError(f"--script {sources.named} contains no MQSC")
+    return texts
 
 
 def _accept_file(path: Path) -> Path:

@@ -310,7 +310,13 @@ class _Graph:
         self._sides = sides
         self._qmgrs = {(AT, qmgr) for side in sides for qmgr in side.defined}
         self._topics: dict[tuple[str, str, str], set[Node]] = defaultdict(set)
-        self._link_definitions()
+        # A put that names a queue manager can have a hop there.
+        for _, qmgr in self._qmgrs:
+            self._link([(NAME, qmgr)], [(AT, qmgr)])
+        for side in self._sides:
+            self._link_queues_and_channels(side)
+            self._link_subscriptions(side)
+            self._link_topics(side)
 
         # These are the objects that a command copies with LIKE.
         self._templates = {
@@ -329,17 +335,13 @@ class _Graph:
         self._clustered = self._names_on_either_side("cluster_channels", c.CHANNEL)
         self._clustered |= self._names_on_either_side("cluster_senders", c.CHANNEL)
         for statement in statements:
-            self._add_names_of(statement)
-
-    def _add_names_of(self, statement: ScriptStatement) -> None:
-        """Note the full repository, channel or cluster channel that a command can create."""
-        _, kind, name = statement.key
-        if _stated_values([statement], "REPOS", "REPOSNL"):
-            self._repositories.add(statement.qmgr)
-        if kind == "channel":
-            self._channels.add(name)
-        if _stated_values([statement], "CHLTYPE") & {"CLUSRCVR", "CLUSSDR"}:
-            self._clustered.add(name)
+            _, kind, name = statement.key
+            if _stated_values([statement], "REPOS", "REPOSNL"):
+                self._repositories.add(statement.qmgr)
+            if kind == "channel":
+                self._channels.add(name)
+            if _stated_values([statement], "CHLTYPE") & {"CLUSRCVR", "CLUSSDR"}:
+                self._clustered.add(name)
 
     def _names_on_either_side(
         self, table: str, column: str, condition: Condition = every_row
@@ -360,16 +362,6 @@ class _Graph:
             # tree.
             if name or kind == _TOPIC:
                 self.onward[AT if kind == TO else kind, name] |= nodes
-
-    def _link_definitions(self) -> None:
-        """Add an edge wherever an old or new definition leads messages from one name to another."""
-        # A put that names a queue manager can have a hop there.
-        for _, qmgr in self._qmgrs:
-            self._link([(NAME, qmgr)], [(AT, qmgr)])
-        for side in self._sides:
-            self._link_queues_and_channels(side)
-            self._link_subscriptions(side)
-            self._link_topics(side)
 
     def _link_queues_and_channels(self, side: Network) -> None:
         for source, target in reachability_edges(side):
@@ -543,7 +535,6 @@ def _stated_values(statements: Iterable[ScriptStatement], *keywords: str) -> set
 
 
 def _to_bits(indexes: Iterable[int]) -> Bits:
-    """Return a bitmask with the bits at these command indexes set."""
     return sum(1 << at for at in indexes)
 
 

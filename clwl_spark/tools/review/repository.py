@@ -127,7 +127,12 @@ class FileTree:
         unopened = [
             file for file in sources.files if file != self.actual and is_program_or_media(file.name)
         ]
-        self._keep_unparsed([*unopened, *(Path(skipped.file) for skipped in sources.skipped)])
+        # Keep enough of the unparsed files, and of any .env files, to notice a change.
+        for file in (*unopened, *(Path(skipped.file) for skipped in sources.skipped)):
+            self.others[self.shown(file)] = _hash_and_mqsc(file)
+        env_files = self.actual.rglob(".env*") if self.actual.is_dir() else ()
+        for file in filter(_is_regular_file, env_files):
+            self.others[self.shown(file)] = _read_bytes_or_empty(file).decode(errors="replace")
         self.skipped = {self.shown(skipped.file): skipped.why for skipped in sources.skipped}
         self.sources = replace(sources, files=tuple(sorted({*sources.files} - {*unopened})))
         if is_current:
@@ -136,14 +141,6 @@ class FileTree:
         parsed = earlier.parsed if earlier else _parse_in_parallel(self.sources)
         parse = partial(self._parse, parsed)
         self.readings = parse_each_file(replace(self.sources, parse=parse), ignore_progress)
-
-    def _keep_unparsed(self, files: Sequence[Path]) -> None:
-        """Keep enough of these files, and of any .env files, in `others` to notice a change."""
-        for file in files:
-            self.others[self.shown(file)] = _hash_and_mqsc(file)
-        env_files = self.actual.rglob(".env*") if self.actual.is_dir() else ()
-        for file in filter(_is_regular_file, env_files):
-            self.others[self.shown(file)] = _read_bytes_or_empty(file).decode(errors="replace")
 
     def _parse(
         self,
@@ -253,17 +250,11 @@ def split_environments(
         _apply_guesses(trees, problems, env_by_file)
 
     for parts in reviewed.values():
-        for part in parts:
-            _leave_out_unplaced(part)
+        for tree, owners in parts:
+            why = "its queue manager is unclear, and the change does not depend on it"
+            tree.unplaced |= {reading.source: why for reading in owners.readings if reading.error}
+            owners.readings = [reading for reading in owners.readings if not reading.error]
     return reviewed
-
-
-def _leave_out_unplaced(part: EnvironmentFiles) -> None:
-    """Move the files that name no queue manager from a part's readings to its tree's `unplaced`."""
-    tree, owners = part
-    why = "its queue manager is unclear, and the change does not depend on it"
-    tree.unplaced |= {reading.source: why for reading in owners.readings if reading.error}
-    owners.readings = [reading for reading in owners.readings if not reading.error]
 
 
 def _environment_by_file(trees: Sequence[FileTree]) -> dict[str, str]:
@@ -366,22 +357,16 @@ def _apply_guesses(
     The guesses are those of the project file that clwl would propose to the user. Both versions get
     the same ones. `trees` and `env_by_file` are updated in place.
     """
-    entries = _proposed_entries(trees[-1], problems)
+    entries: dict[str, dict[str, str]] = {}
+    for owners, files in _proposal_groups(trees[-1], problems):
+        proposed = propose_entries(owners, files)
+        # If several parts have a file, the first proposal counts.
+        entries = {trees[-1].relative(file): entry for file, entry in proposed.items()} | entries
     env_by_file |= {
         file: entry["environment"] for file, entry in entries.items() if "environment" in entry
     }
     for tree in trees:
         _parse_for_guessed_qmgrs(tree, entries)
-
-
-def _proposed_entries(latest: FileTree, problems: Sequence[_Problem]) -> dict[str, dict[str, str]]:
-    """Return the project file's proposed entry for each file, by its relative name."""
-    entries: dict[str, dict[str, str]] = {}
-    for owners, files in _proposal_groups(latest, problems):
-        proposed = propose_entries(owners, files)
-        # If several parts have a file, the first proposal counts.
-        entries = {latest.relative(file): entry for file, entry in proposed.items()} | entries
-    return entries
 
 
 def _parse_for_guessed_qmgrs(tree: FileTree, entries: Mapping[str, Mapping[str, str]]) -> None:
@@ -642,11 +627,11 @@ def _files_in_hidden_folders(root: Path) -> Iterator[Path]:
         if parts and not _TOOL_MARKERS.isdisjoint(os.listdir(folder)):  # noqa: PTH208
             folders.clear()
         elif any(part.startswith(".") for part in parts):
-            yield from (Path(folder, name) for name in names if not _is_hidden_or_media(name))
-
-
-def _is_hidden_or_media(name: str) -> bool:
-    return name.startswith(".") or bool(_MEDIA.search(name))
+            yield from (
+                Path(folder, name)
+                for name in names
+                if not (name.startswith(".") or _MEDIA.search(name))
+            )
 
 
 def _has_mqsc(file: Path) -> bool:
@@ -854,7 +839,6 @@ def _states_except(states: Mapping[str, list[FileState]], qmgrs: set[str]) -> li
 
 
 def _without_file_names(states: Sequence[FileState]) -> list[object]:
-    """Return parsed files without their names, to compare their content."""
     return [
         (replace(state, source="", rejects=[]), [reject.text for reject in state.rejects])
         for state in states

@@ -114,7 +114,6 @@ class Review:
         return self.fails(self.assessment.verdict)
 
     def to_json(self) -> Row:
-        """Return the document of `clwl review --json`."""
         return {
             "verdict": self.assessment.verdict.value,
             "verdict_text": self.assessment.summary,

@@ -128,7 +128,6 @@ def refusal_junit(problem: str, notes: Sequence[str]) -> str:
 
 
 def _xml_document(root: ET.Element) -> str:
-    """Serialize an element as an indented XML document."""
     ET.indent(root)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{ET.tostring(root, encoding="unicode")}\n'
 
@@ -169,7 +168,11 @@ def _terminal_sections(
     """
     yield from _finding_sections(review, limit, is_crowded=is_crowded)
     if not review.worst:
-        yield from _uncited_changes_section(review, limit)
+        cited = {cause for concern in review.concerns for cause in concern.causes}
+        rest = [change for change in review.changes if change not in cited]
+        if rest:
+            heading = "Other changes" if cited else "What changed"
+            yield heading, first_lines(_cause_lines(rest), limit)
     yield "Notes", [*review.notes]
     if review.back_out:
         yield "Back-out", back_out_lines(review.back_out, limit * BRIEF_PER_FULL)
@@ -222,15 +225,6 @@ def _others_by_heading(review: Review) -> dict[str, list[Finding]]:
             heading = "Accepted" if concern.accepted else _HEADINGS[concern.kind]
             groups.setdefault(heading, []).append(concern)
     return groups
-
-
-def _uncited_changes_section(review: Review, limit: int) -> Iterator[tuple[str, list[str]]]:
-    """Yield a section with the changes that no finding has cited, if there are any."""
-    cited = {cause for concern in review.concerns for cause in concern.causes}
-    rest = [change for change in review.changes if change not in cited]
-    if rest:
-        heading = "Other changes" if cited else "What changed"
-        yield heading, first_lines(_cause_lines(rest), limit)
 
 
 def back_out_lines(undo: BackOut, limit: int) -> list[str]:
@@ -314,27 +308,18 @@ def finding_facts(concern: Finding, printed: set[object]) -> Iterator[tuple[str,
     # whose summary names only one put.
     needs_flows = concern.verdict != Verdict.OK or concern.kind == Kind.SHIFTED
     if concern.flows and needs_flows:
-        yield from _flow_facts(concern)
+        if len(concern.flows) > 1 or concern.messages:
+            names = join_names(opened_name(flow.put) for flow in concern.flows)
+            sizes = ", ".join(concern.sizes)
+            yield "affects", f"puts on {join_names(concern.senders)} to {names} ({sizes})"
+        if len(concern.path) > 1:
+            yield "path", " > ".join(concern.path)
     order = ("order", concern.safe_order)
     needs_fix = concern.fix and not concern.accepted
     if needs_fix and order not in printed:
         yield "fix", concern.fix
     if concern.safe_order:
         printed.add(order)
-
-
-def _flow_facts(concern: Finding) -> Iterator[tuple[str, str]]:
-    """Yield (label, text) for the puts that a finding affects, and for their path.
-
-    The puts are left out if there is only one and it has no messages. The path is left out if it
-    has only one hop.
-    """
-    if len(concern.flows) > 1 or concern.messages:
-        names = join_names(opened_name(flow.put) for flow in concern.flows)
-        sizes = ", ".join(concern.sizes)
-        yield "affects", f"puts on {join_names(concern.senders)} to {names} ({sizes})"
-    if len(concern.path) > 1:
-        yield "path", " > ".join(concern.path)
 
 
 def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
@@ -484,7 +469,6 @@ def _collapsed_section(title: str, *parts: str) -> list[str]:
 def _markdown_table(
     findings: Sequence[Finding], first: int, rows: int, links: SourceLinks
 ) -> Iterator[str]:
-    """Yield a Markdown table of up to `rows` findings, numbered from `first`."""
     lines = ["| | Result | Where | Finding |", "|--:|---|---|---|"]
     for number, finding in enumerate(findings[:rows], first):
         # A summary has the form "what happens: why". The reason goes in the details.

@@ -195,7 +195,9 @@ class UnprovenChanges:
             }
             yield from _attribute_doubts(edit, risky, confirm)
         elif not is_followed:
-            yield _deletion_doubt(edit, old, confirm)
+            what = f"deleting {old.subtype or edit.kind} {edit.name}"
+            danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
+            yield _Doubt(edit.key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
 
     def _is_omitted(self, edit: Edit) -> bool:
         """Return whether an object that a change seems to add existed but was not in the input.
@@ -296,8 +298,12 @@ class UnprovenChanges:
     ) -> Declaration | None:
         """Return how a changed attribute can stop messages; None if it is safe or was simulated."""
         declaration = attribute_declaration(edit.kind, keyword)
+        # Any local queue that a channel sends from is used as an XMITQ.
+        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
+            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
+        )
+        subtype = Usage.XMITQ if is_sent else old.subtype
         # A modelled attribute is one whose effect the compared flows show.
-        subtype = self._used_as(edit, old)
         is_modelled = declaration.risk == Risk.MODELLED or subtype in declaration.modelled_on
         if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
             return None
@@ -307,13 +313,6 @@ class UnprovenChanges:
         if alteration is None or declaration.is_safe(alteration):
             return None
         return declaration
-
-    def _used_as(self, edit: Edit, old: ObjectState) -> str:
-        """Return an object's type; XMITQ for any local queue that a channel sends from."""
-        is_sent = old.subtype == QueueType.QLOCAL and self._before.rows(
-            MESSAGE_CHANNELS, edit.qmgr, c.XMITQ, edit.name
-        )
-        return Usage.XMITQ if is_sent else old.subtype
 
     def _alteration(
         self, edit: Edit, old: ObjectState, new: ObjectState, keyword: str
@@ -667,18 +666,12 @@ class UnprovenChanges:
             return ""
 
         if (verb, word) == ("STOP", "CHANNEL"):
-            is_risky = not self._is_stop_simulated(qmgr, name)
+            # The flows show the whole effect only in a script, where the STOP is really run.
+            is_followed = self.only_these_flows or self._is_channel_followed(qmgr, name)
+            is_risky = not (self.is_scripted and is_followed)
         else:
             is_risky = bool(statement.action) and declaration.risk == Risk.CAN_STOP
         return label if is_risky else ""
-
-    def _is_stop_simulated(self, qmgr: str, channel: str) -> bool:
-        """Return whether the compared flows show the whole effect of a STOP CHANNEL.
-
-        They can only if the change is a script, because only then is the command run.
-        """
-        is_followed = self.only_these_flows or self._is_channel_followed(qmgr, channel)
-        return self.is_scripted and is_followed
 
     def _describe_hidden_change(
         self, statement: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
@@ -694,18 +687,13 @@ class UnprovenChanges:
         if statement.is_removed or statement.verb == "DELETE":
             return _describe_hidden_removal(statement, defining, edit), Declaration()
 
-        earlier = self._earlier_form(statement, defining)
+        # The command that this one replaces is in the existing files, or else in the diff.
+        verb = statement.verb
+        removed = (other for other in reversed(defining) if other.is_removed and other.verb == verb)
+        earlier = self.existing.get(statement.key, next(removed, None))
         return _describe_hidden_attributes(
             statement, self._hidden_keywords(statement, earlier, edit)
         )
-
-    def _earlier_form(
-        self, statement: ScriptStatement, defining: Sequence[ScriptStatement]
-    ) -> ScriptStatement | None:
-        """Return the command that this one replaces, from the existing files or else the diff."""
-        verb = statement.verb
-        removed = (other for other in reversed(defining) if other.is_removed and other.verb == verb)
-        return self.existing.get(statement.key, next(removed, None))
 
     def _hidden_keywords(
         self, statement: ScriptStatement, earlier: ScriptStatement | None, edit: Edit | None
@@ -898,12 +886,6 @@ def _attribute_doubts(
         )
         what = f"{values} for {edit.name}" if edit.name else values
         yield _Doubt(edit.key, what, dangers, confirm, [edit.cause], values)
-
-
-def _deletion_doubt(edit: Edit, old: ObjectState, confirm: str) -> _Doubt:
-    what = f"deleting {old.subtype or edit.kind} {edit.name}"
-    danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
-    return _Doubt(edit.key, what, danger, confirm, [edit.cause], "DELETE", is_removal=True)
 
 
 def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:

@@ -258,7 +258,9 @@ def _parse_template(
     variables = _with_indirect_variables(variables, (text, *values))
     has_logic = is_script and bool(logic)
     is_chart = ".Values." in text
-    return _Template(file, variables, _assigned_variables(text), has_logic, is_chart)
+    # `QM=${QM:-QM1}` does not count, because its value comes from outside.
+    assigned = {variable for variable, value in _ASSIGNMENT.findall(text) if variable not in value}
+    return _Template(file, variables, assigned, has_logic, is_chart)
 
 
 def _is_mqsc_template(text: str, *, is_script: bool) -> bool:
@@ -277,11 +279,6 @@ def _lines_deciding_mqsc(file: str, text: str, lines: list[str], *, is_script: b
     # In a file such as a shell script, only the MQSC commands count.
     statements, _ = statements_in(text, file)
     return [statement.text for statement in statements]
-
-
-def _assigned_variables(text: str) -> set[str]:
-    """Return the shell variables that a text sets, except from outside as in `QM=${QM:-QM1}`."""
-    return {variable for variable, value in _ASSIGNMENT.findall(text) if variable not in value}
 
 
 def _with_indirect_variables(variables: set[str], texts: Iterable[str]) -> set[str]:

@@ -214,8 +214,12 @@ class _PeriodicSimulation(Simulation):
         self._order = order
         self._groups = _competing_channels(streams, self._keys)
         self._factor_groups = _competing_by_factor(streams, self._keys, by_factor=by_factor)
-        # A gap between two factors that is larger than this cannot close in one period.
-        self._farthest = _largest_growth(self._choices, order) + 1
+        # A channel's factor grows most in one period if it always wins.
+        routes_per_put = np.diff(self._choices.route_start)
+        messages_per_route = np.repeat(np.bincount(order), routes_per_put)
+        growth = (LARGEST_STEP // self._choices.weight) * messages_per_route
+        # A larger difference between two factors cannot close in one period.
+        self._farthest = int(np.bincount(self._choices.channel, growth).max()) + 1
 
     def play(self, periods: int) -> Longs:
         """Workload-balance the mix of puts `periods` more times; return the messages per route."""
@@ -255,14 +259,6 @@ def _empty_history(channels: int) -> History:
         nothing,  # There are no bindings, and so no bound routes or times.
         nothing,
     )
-
-
-def _largest_growth(choices: Choices, order: NDArray[np.int32]) -> int:
-    """Return the most that a channel's factor can grow in one period, if it always wins."""
-    routes_per_put = np.diff(choices.route_start)
-    messages_per_route = np.repeat(np.bincount(order), routes_per_put)
-    growth = (LARGEST_STEP // choices.weight) * messages_per_route
-    return int(np.bincount(choices.channel, growth).max())
 
 
 def _competing_by_factor(

@@ -23,7 +23,6 @@ class Element(NamedTuple):
     children: Sequence["Element | str"]
 
     def markup(self) -> str:
-        """Return it as XML."""
         attributes = "".join(
             f' {name}="{escape(str(value))}"' for name, value in self.attributes.items()
         )

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.changes.outages import Outage, OutageKind, list_components
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.rows import Row
@@ -178,7 +179,7 @@ class LoadGrid:
             return ""
         worst = self.overloading[0]
         count = len(self.overloading)
-        subject = "1 failure exceeds" if count == 1 else f"{count:,} failures exceed"
+        subject = counted(count, "failure exceeds", "failures exceed")
         traffic = self.traffic_text(" ")
         return f"{subject} a limit{traffic}. With {worst}, {self.overloads(worst)[0].text}."
 

@@ -46,7 +46,9 @@ def advise_added_hosts(
     hosts = sorted((queue, host) for queue, host in after - before if queue in hosted)
     new_hosts = []
     for queue, host in hosts[:MAX_NEW_HOSTS]:
-        put = _busiest_put(by_object, queue)
+        rows = [row for row in by_object if row[c.OBJECT_NAME] == queue]
+        busiest = max(rows, key=lambda row: (row[BEFORE] or 0, row[c.QMGR]))
+        put = Put(busiest[c.QMGR], queue, busiest[c.OBJECT_QMGR] or "")
         try:
             new_hosts.append(advise_new_host(lake, put, host, snapshot_id, rules, tries=False))
         except (UsageError, UnknownQueueManagerError):
@@ -68,13 +70,6 @@ def _cluster_queue_instances(snapshot: Snapshot, queues: set[str]) -> set[tuple[
     )
     # A queue of unknown type is taken to be local.
     return {(queue, qmgr) for queue, qmgr, qtype in rows if qtype in (None, QueueType.QLOCAL)}
-
-
-def _busiest_put(by_object: Sequence[Row], queue: str) -> Put:
-    """Return the put to a queue that had the most messages before the change."""
-    rows = [row for row in by_object if row[c.OBJECT_NAME] == queue]
-    busiest = max(rows, key=lambda row: (row[BEFORE] or 0, row[c.QMGR]))
-    return Put(busiest[c.QMGR], queue, busiest[c.OBJECT_QMGR] or "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +119,6 @@ class WhatIf:
         return WhatIfMethod.REPLAY if self.plans is None else WhatIfMethod.PLANS
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document of `clwl what-if --json`."""
         return {
             **self.flows.to_json(),
             **self.assessment.to_json(),

@@ -17,13 +17,13 @@ from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.text.lists import and_more, join_names
-from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.paths.compare import EndingImpact, FlowComparison
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.screen import new_host_lines
 from clwl_spark.tools.assertions.screen import assertions_table
@@ -95,7 +95,10 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     yield from _impact_lines("New harm", flows.new_harm, limit, verdict)
     yield from _impact_lines("Unknown", flows.unknowns, limit, verdict)
     others = [finding for finding in findings if finding is not stated]
-    yield from _other_findings(answer, others, limit)
+    yield from _list_heading("Other findings", others, limit)
+    for finding in others[:limit]:
+        yield f"  {finding.summary}"
+        yield from (f"  {line}" for line in _finding_details(answer, finding))
     yield from _impact_lines("Repaired", flows.repaired, limit, verdict)
 
 
@@ -128,15 +131,6 @@ def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
     if answer.had_outage:
         yield OUTAGE_HINT
     yield from answer.notes
-
-
-def _other_findings(
-    answer: WhatIf, findings: Sequence[Finding], limit: int
-) -> Iterator[RenderableType]:
-    yield from _list_heading("Other findings", findings, limit)
-    for finding in findings[:limit]:
-        yield f"  {finding.summary}"
-        yield from (f"  {line}" for line in _finding_details(answer, finding))
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
@@ -205,7 +199,13 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
 def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     """Yield terminal tables of how a simulated change alters the routes at every hop."""
     moves = answer.moves
-    yield from _moves_heading(answer)
+    moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
+    share = moves.moved / (moves.before or 1)
+    yield _heading(f"{moved} ({share:.1%}) go elsewhere")
+    if answer.plans is not None:
+        yield Text("Counts are expected values from long-run shares.", "dim")
+    else:
+        yield Text("Both sides are simulated from an empty balancing history.", "dim")
     destinations = _destination_rows(answer, limit)
     if destinations:
         yield _comparison_table(("to", "cluster channel"), destinations, has_total=True)
@@ -216,19 +216,10 @@ def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
         yield f"Messages to an instance without a reader: {_change_text(moves.without_reader)}"
     yield from _busiest_channel_note(moves.busiest)
     yield from _changed_count_tables(moves, limit)
-    yield from _stranded_lines(moves.stranded, limit)
-
-
-def _moves_heading(answer: WhatIf) -> Iterator[Text]:
-    """Yield how many puts go elsewhere, and a note on how they were counted."""
-    moves = answer.moves
-    moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
-    share = moves.moved / (moves.before or 1)
-    yield _heading(f"{moved} ({share:.1%}) go elsewhere")
-    if answer.plans is not None:
-        yield Text("Counts are expected values from long-run shares.", "dim")
-    else:
-        yield Text("Both sides are simulated from an empty balancing history.", "dim")
+    yield from _list_heading("Puts that lose their last route", moves.stranded, limit)
+    for put in moves.stranded[:limit]:
+        via = " (received over a cluster channel)" if put[c.VIA] == Via.CLUSTER else ""
+        yield f"  - {put[c.QMGR]} to {put[c.OBJECT_NAME]}{via}: {_messages_text(put[AFTER])}"
 
 
 def _changed_count_tables(moves: Moves, limit: int) -> Iterator[RenderableType]:
@@ -244,13 +235,6 @@ def _changed_count_tables(moves: Moves, limit: int) -> Iterator[RenderableType]:
         if rows:
             yield _heading(title, len(rows), limit)
             yield _comparison_table([_HEADINGS[key] for key in keys], rows[:limit])
-
-
-def _stranded_lines(puts: Sequence[Row], limit: int) -> Iterator[RenderableType]:
-    yield from _list_heading("Puts that lose their last route", puts, limit)
-    for put in puts[:limit]:
-        via = " (received over a cluster channel)" if put[c.VIA] == Via.CLUSTER else ""
-        yield f"  - {put[c.QMGR]} to {put[c.OBJECT_NAME]}{via}: {_messages_text(put[AFTER])}"
 
 
 def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
@@ -270,7 +254,11 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     if not largest and failed.before == failed.after:
         return []
     others = _remainder_row(("(all others)", ""), moves.before, moves.after, [*largest, failed])
-    rest = (others, failed, _not_put_row(answer))
+    # The puts of a queue manager that is down count on the "after" side, so that both columns add
+    # up to the same total.
+    lost = max(moves.before - moves.after, 0) if answer.down else 0
+    not_put = _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
+    rest = (others, failed, not_put)
     return largest + [row for row in rest if max(row.before, row.after) > _TOLERANCE]
 
 
@@ -287,15 +275,6 @@ def _rows_by_route(moves: Moves) -> list[_TableLine]:
         over_channels = (row for row in channels if row.names[0] == qmgr)
         rows.append(_remainder_row((qmgr, _NONE), total.before, total.after, over_channels))
     return rows
-
-
-def _not_put_row(answer: WhatIf) -> _TableLine:
-    """Return a table row for the puts that no longer happen, because their queue manager is down.
-
-    They count on the "after" side, so that both columns add up to the same total.
-    """
-    lost = max(answer.moves.before - answer.moves.after, 0) if answer.down else 0
-    return _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
 
 
 def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
@@ -339,13 +318,12 @@ def _heading(text: str, count: int = 0, limit: int = 0) -> Text:
 
 
 def _list_heading(text: str, items: Sequence[object], limit: int) -> list[Text]:
-    """Return the heading of a list, unless the list is empty."""
     return [_heading(text, len(items), limit)] if items else []
 
 
 def _messages_text(count: float) -> str:
     """Format a count, which may be fractional, as "1 message" or "2.5 messages"."""
-    return f"{_count_text(count)} {'message' if count == 1 else 'messages'}"
+    return f"{_count_text(count)} {plural(count, 'message')}"
 
 
 def _change_text(counts: tuple[float, float]) -> str:

@@ -150,6 +150,11 @@ def simulate_change(
         given = [result.assertion for result in assertions.results] if assertions else ()
         standbys = declared_standbys(lake, given)
         new_hosts = [new for new in new_hosts if not standbys.has(new.place.object_name, new.new)]
+    not_simulated = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
+    if sides.down and not workload.basis.is_traffic:
+        not_simulated.append(
+            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
+        )
     return WhatIf(
         snapshot_id=snapshot_id,
         said=proposal.described,
@@ -162,7 +167,7 @@ def simulate_change(
         flows=counted,
         assessment=assessment,
         findings=findings,
-        not_simulated=_not_simulated(findings, sides, workload),
+        not_simulated=not_simulated,
         had_outage=workload.basis == Basis.MESSAGES and had_outage(lake),
         notes=_binding_notes(flows),
         assertions=assertions,
@@ -204,16 +209,6 @@ def _judge(
         if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
     ]
     return flows, findings, assessment
-
-
-def _not_simulated(findings: Sequence[Finding], sides: Sides, workload: Workload) -> list[str]:
-    """Return a phrase for each possible effect of a change that the simulation cannot show."""
-    unchecked = [finding.summary for finding in findings if finding.kind == Kind.NOT_CHECKED]
-    if sides.down and not workload.basis.is_traffic:
-        unchecked.append(
-            f"replies addressed to {join_names(sides.down)}, as no messages are loaded"
-        )
-    return unchecked
 
 
 def _count_moves(
@@ -304,9 +299,13 @@ def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
     def apply() -> _Applied:
         sides, run = _changed_sides(version, snapshot, proposal)
         effect = Effect(paths, Network(sides.changed, paths.network.stated))
-        applied = _Applied(sides, effect, run)
-        _require_effect(context, proposal, applied)
-        return applied
+        # A change without effect is no error if the review fails it anyway, so that the user sees
+        # the findings.
+        is_idle = run and not (run.concerns or has_effect(sides, run))
+        if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
+            hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
+            raise NothingHitError(NO_EFFECT + hint)
+        return _Applied(sides, effect, run)
 
     # A proposal with scripts is not cached, because a file may have been edited since.
     if proposal.scripts:
@@ -325,18 +324,6 @@ def _changed_sides(
         return sides, None
     scripts = read_script_files(list(map(Path, proposal.scripts)))
     return run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
-
-
-def _require_effect(context: Context, proposal: Proposal, applied: _Applied) -> None:
-    """Raise NothingHitError if a proposal's commands change nothing that is simulated.
-
-    There is no error if the review fails them anyway, so that the user sees its findings.
-    """
-    sides, effect, run = applied
-    is_idle = run and not (run.concerns or has_effect(sides, run))
-    if is_idle and not _review_proposal(context, proposal, run, effect, {}, None).failed:
-        hint = f". {OUTAGE_HINT}" if had_outage(context.lake) else ""
-        raise NothingHitError(NO_EFFECT + hint)
 
 
 def traffic_workload(

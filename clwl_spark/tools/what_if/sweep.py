@@ -634,7 +634,11 @@ class _Sweep:
             self._old_problems.add(put, flow.problems, self._workload.messages[put])
             self._assumed |= dict.fromkeys(flow.assumed, flow)
         self._first.add(paths, self._take_new_requests(flows))
-        loads = self._loads_of(flows)
+        loads = {}
+        for put in flows:
+            # Synthetic puts that name only a queue manager add no load.
+            adds_load = put.request(self._network.snapshot_id) in self._workload.requests
+            loads[put] = self._workload.messages[put] if adds_load else 0.0
         self._add_changed_flows(paths, flows, loads)
         self._add_stopped_senders(flows)
 
@@ -672,15 +676,6 @@ class _Sweep:
             if request in self._uncounted:
                 requests[request] = self._uncounted.pop(request)
         return requests
-
-    def _loads_of(self, puts: Iterable[Put]) -> dict[Put, float]:
-        """Return the number of messages with which each put counts at its later hops."""
-        loads = {}
-        for put in puts:
-            # Synthetic puts that name only a queue manager add no load.
-            adds_load = put.request(self._network.snapshot_id) in self._workload.requests
-            loads[put] = self._workload.messages[put] if adds_load else 0.0
-        return loads
 
     def _add_changed_flows(
         self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]

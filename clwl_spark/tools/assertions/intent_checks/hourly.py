@@ -123,9 +123,6 @@ class _Group(NamedTuple):
     queue: str | None
     messages: float
 
-    def counts_for(self, target: Target) -> bool:
-        return self.queue == target.queue or not target.is_final
-
     def reaches(self, target: Target) -> bool:
         if target.is_final:
             return (self.queue, self.host) == (target.queue, target.host)
@@ -305,7 +302,7 @@ class HourlyCheck:
                     for group in groups
                     if matches(request.sender, group.put.qmgr)
                     and matches(request.object_qmgr, group.put.object_qmgr)
-                    and group.counts_for(target)
+                    and (group.queue == target.queue or not target.is_final)
                     and not self._is_takeover(group, target)
                 ]
                 skew = self._skew(counted, target, required) if counted else None

@@ -106,7 +106,9 @@ class Handles:
         opens = self._opens_of(hop)
         if opens is None:
             return np.full(len(self.hours), float(not self._chooses_each_time(hop)))
-        length = _rotation_length(_routes(hop))
+        # The rotation repeats after `length` choices.
+        steps = {route.key: route.step for route in _routes(hop)}.values()
+        length = sum(lcm(*steps) // step for step in steps)
         # Where the turn of an open is not known, its host is a matter of chance. That is also so of
         # a long-lived handle, which may have been opened before the period.
         is_regular = length in _LENGTHS and not is_competing
@@ -277,9 +279,3 @@ def _target(put: Put) -> tuple[str, ...]:
 
 def _routes(hop: Hop) -> tuple[Route, ...]:
     return tuple(as_routes(branch.route for branch in hop.branches if branch.route))
-
-
-def _rotation_length(routes: Sequence[Route]) -> int:
-    """Return the number of choices after which a rotation repeats."""
-    steps = {route.key: route.step for route in routes}.values()
-    return sum(lcm(*steps) // step for step in steps)

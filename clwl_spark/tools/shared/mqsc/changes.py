@@ -179,7 +179,13 @@ class _Script:
 
     def add(self, change: Change) -> None:
         """Add a change's commands, for the objects that exist after the earlier ones."""
-        self._apply_pending()
+        # Commands about types of object that snapshots do not store cannot change `network`.
+        pending = [
+            statement for statement in self.statements[self.applied :] if statement.is_stored
+        ]
+        if pending:
+            self.network = Network(run_statements(self.network, pending).snapshot)
+        self.applied = len(self.statements)
         outline = outline_of(self.network.snapshot, [change])
         for qmgr, text in self._commands(change, outline):
             self.shown[qmgr].append(without_passwords(text))
@@ -194,16 +200,6 @@ class _Script:
             is_comment = text.startswith("*")
             if not is_comment:
                 self.statements.append(statement)
-
-    def _apply_pending(self) -> None:
-        """Apply the newly collected commands to `network`, so that the next change sees them."""
-        # Commands about types of object that snapshots do not store cannot change `network`.
-        pending = [
-            statement for statement in self.statements[self.applied :] if statement.is_stored
-        ]
-        if pending:
-            self.network = Network(run_statements(self.network, pending).snapshot)
-        self.applied = len(self.statements)
 
     def _commands(self, change: Change, outline: SnapshotOutline) -> Iterator[tuple[str, str]]:
         """Yield (queue manager, MQSC command) for each command that carries out a change."""

@@ -215,7 +215,11 @@ class Edit:
         if self.kind == "suspension":
             return self._suspension_commands()
         if self.kind == CHLAUTH:
-            return self._rule_change_text()
+            # A rule's name already has its profile and conditions.
+            in_name = ("CHLAUTH", *RULE_CONDITIONS)
+            keywords = [keyword for keyword in self.keywords if keyword not in in_name]
+            state = " ".join(map(self.new.text, keywords)) if self.new else "is removed"
+            return f"CHLAUTH rule {self.name} {state}".strip()
         if self.kind == "qmgr" and not (old and new):
             return "the queue manager is new" if new else "the queue manager is no longer defined"
         if new is None:
@@ -234,13 +238,6 @@ class Edit:
         suspended = map(commands.suspend, sorted(now - was))
         resumed = map(commands.resume, sorted(was - now))
         return "; ".join([*suspended, *resumed])
-
-    def _rule_change_text(self) -> str:
-        """Describe a CHLAUTH rule's change. Its name already has its profile and conditions."""
-        in_name = ("CHLAUTH", *RULE_CONDITIONS)
-        keywords = [keyword for keyword in self.keywords if keyword not in in_name]
-        state = " ".join(map(self.new.text, keywords)) if self.new else "is removed"
-        return f"CHLAUTH rule {self.name} {state}".strip()
 
     def _command_text(self, verb: str, new: ObjectState, keywords: Sequence[str]) -> str:
         """Format a DEFINE or ALTER of some attributes. A status is shown without the verb."""

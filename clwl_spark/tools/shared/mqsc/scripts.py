@@ -401,7 +401,10 @@ class Interpreter:
         keeps_stream = old and old.values.get("STREAMQ") == stream
         if stream and not keeps_stream:
             target = new if stream == key.name else self._look_up(key._replace(name=stream))
-            yield from _streaming_conflicts(stream, target)
+            if target and target.subtype == "QMODEL":
+                yield f"MQ does not support streaming to a model queue, such as {stream}"
+            if target and target.values.get("STREAMQ"):
+                yield f"MQ does not support streaming to {stream}, which has a STREAMQ itself"
 
         string = new.values.get("TOPICSTR")
         is_new_topic = command.verb == "DEFINE" and key.kind == "topic" and not old
@@ -504,14 +507,6 @@ def _forbidden_changes(
             yield f"{keyword} cannot be changed; DELETE the object and DEFINE it again"
         if keyword == "CLROUTE" and old.values.get("CLUSTER") and new.values.get("CLUSTER"):
             yield "CLROUTE cannot be changed while the topic is in a cluster"
-
-
-def _streaming_conflicts(name: str, target: _Object | None) -> Iterator[str]:
-    """Yield why the queue `target` cannot be the STREAMQ of another queue."""
-    if target and target.subtype == "QMODEL":
-        yield f"MQ does not support streaming to a model queue, such as {name}"
-    if target and target.values.get("STREAMQ"):
-        yield f"MQ does not support streaming to {name}, which has a STREAMQ itself"
 
 
 def _zos_xmitq_conflicts(command: ParsedCommand, new: _Object) -> Iterator[str]:

@@ -108,7 +108,6 @@ class TimedChange:
 
 
 def _edited_tables(original: Snapshot, changed: Snapshot, run: ScriptRun) -> dict[str, pa.Table]:
-    """Return the tables of a snapshot that some commands have edited, by name."""
     if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
         # The captured status would keep each channel on its old transmission queue.
         changed = after_restart(Network(changed), Network(original))

@@ -4,7 +4,6 @@ Times are in microseconds. FIRST is the beginning of time and END is its end, so
 open range. A capture is a snapshot that was read from MQ rather than derived from events.
 """
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -116,7 +115,11 @@ def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) 
     is_end_known = last_put < known_until and period.end < END
     until = _settled_at(lake, last_put, period, changed) if is_end_known else END
 
-    first, last = _captures_around(catalog.valid, since, until)
+    # Only a snapshot that is derived from events has `changed_tables`.
+    captures = [head.valid_from or 0 for head in catalog.valid if head.changed_tables is None]
+    # The previous day's snapshots can have resets that a saved routing state has not seen yet.
+    first = max((time for time in captures if time < since), default=FIRST)
+    last = min((time for time in captures if time >= until), default=END)
     # These captures show a channel that is down with unsent messages.
     stuck = {row[c.SNAPSHOT_ID] for row in captured_backlogs(lake, catalog, until - 1)}
     # A captured backlog consists of the last puts before the capture. To identify those, the replay
@@ -135,16 +138,6 @@ def _settled_at(lake: Lake, last_put: int, period: TimeRanges, changed: TimeRang
     last_release = pc.max(unsettled_waits(lake, last_put, period.end)[LEFT_AT]).as_py()
     change_end = changed.end if changed.end < END else FIRST
     return max(period.end, last_release or FIRST, change_end)
-
-
-def _captures_around(heads: Iterable[SnapshotHead], since: int, until: int) -> tuple[int, int]:
-    """Return the times of the last capture before `since`, and of the first from `until` on."""
-    # Only a snapshot that is derived from events has `changed_tables`.
-    captures = [head.valid_from or 0 for head in heads if head.changed_tables is None]
-    # The previous day's snapshots can have resets that a saved routing state has not seen yet.
-    first = max((time for time in captures if time < since), default=FIRST)
-    last = min((time for time in captures if time >= until), default=END)
-    return first, last
 
 
 def _waits_known_until(lake: Lake) -> int:

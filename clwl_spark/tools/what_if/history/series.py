@@ -148,7 +148,12 @@ class Series(MemoryTables):
         for previous, stage in zip([None, *stages], stages, strict=False):
             head = stage.head
             if previous and not stage.is_capture:
-                head, patch = _as_patch(previous, stage)
+                rows = list(_differences(previous, stage))
+                # Without any difference, it shares its plans like a change of status.
+                tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
+                head = stage.head._replace(base=previous.name, changed_tables=",".join(tables))
+                statuses = [row for row in rows if row.table in STATUS_TABLES]
+                patch = TimelinePatch(stage.name, from_epoch_micros(stage.start), statuses)
                 changes.extend(change_rows(patch))
             heads.append(head._asdict())
 
@@ -191,16 +196,6 @@ class Series(MemoryTables):
         parts = [self.arrow_schema(table).empty_table(), *(stage.rows(table) for stage in stages)]
         rows = pa.concat_tables(parts, promote_options="permissive")
         return select_rows(rows, column, values, names).combine_chunks()
-
-
-def _as_patch(previous: Stage, stage: Stage) -> tuple[SnapshotHead, TimelinePatch]:
-    """Return a stage's head and status changes, as a patch that builds on the previous stage."""
-    rows = list(_differences(previous, stage))
-    # Without any difference, it shares its plans like a change of status.
-    tables = sorted({row.table for row in rows}) or [CHANNEL_STATUS.name]
-    head = stage.head._replace(base=previous.name, changed_tables=",".join(tables))
-    statuses = [row for row in rows if row.table in STATUS_TABLES]
-    return head, TimelinePatch(stage.name, from_epoch_micros(stage.start), statuses)
 
 
 def _differences(previous: Stage, stage: Stage) -> Iterator[RowChange]:

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.channels import ChannelHistory, Crossings, captured_backlogs
@@ -137,7 +137,6 @@ class Side:
         return [(link, self.channels.times[capture]) for link, capture in unsent]
 
     def puts(self, part: str = WITHIN) -> int:
-        """Count the puts that have a result."""
         routed = select_rows(self._counts, _PART, [part])[WEIGHT].to_pylist()
         return int(sum(routed) + sum(count.messages for count in self._not_put(part)))
 
@@ -181,7 +180,11 @@ class Side:
         messages, self._refused = self._split_off_ended_senders()
         frame = UserFrame.of(messages)
 
-        blocks, walk = replayer.walk(_with_length_and_part(frame, part), self._reality.options.hops)
+        # Each message carries its length and its part through routing to the counts.
+        carried = {FOR_COUNTS[c.MSG_LENGTH]: F.col(c.MSG_LENGTH), FOR_COUNTS[_PART]: part}
+        names = {name: name for name in carried}
+        carrying = replace(frame, typed=frame.typed.withColumns(carried), names=names)
+        blocks, walk = replayer.walk(carrying, self._reality.options.hops)
         self._blocks = checkpoint(blocks, on_disk=True)
         self._legs = walk.legs
         self._paths, self._counts = self._count_paths(PathCounter(walk.legs, _RUN_ID))
@@ -248,21 +251,17 @@ class Side:
             return None
 
         snapshots = planned.touched[c.SNAPSHOT_ID].unique().to_pylist()
-        self._memory.tables[HOPS.name] = self._routed_hops(snapshots)
-
-        # `lasted_until` is the time up to which each outage is certain. Replace the plan's values
-        # with what the change or the real lake proves.
-        proofs = {place: self._lasts_until(*place) for place in planned.plan.lasted_until}
-        return planned._replace(plan=replace(planned.plan, lasted_until=proofs))
-
-    def _routed_hops(self, snapshots: Sequence[str]) -> DataFrame:
-        """Return the rows of `hops` for the messages that were routed under some snapshots."""
         reader = ResultReader(self._legs, has_hops=True)
         schema = with_plain_strings(self._lake.spark, reader.grouped_schema)
         groups = self._blocks.mapInArrow(partial(_hops_under, reader, snapshots), schema)
         groups = checkpoint(groups.select(*schema.names), on_disk=True)
         hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
-        return hops.select(*HOPS.names)
+        self._memory.tables[HOPS.name] = hops.select(*HOPS.names)
+
+        # `lasted_until` is the time up to which each outage is certain. Replace the plan's values
+        # with what the change or the real lake proves.
+        proofs = {place: self._lasts_until(*place) for place in planned.plan.lasted_until}
+        return planned._replace(plan=replace(planned.plan, lasted_until=proofs))
 
     def _lasts_until(self, link: Link, position: int) -> int:
         """Return the time up to which a link's outage in the stage at `position` is certain.
@@ -297,13 +296,6 @@ class Side:
 
     def _set_rows(self, table: str, rows: Sequence[Row]) -> None:
         self._memory.tables[table] = pa.Table.from_pylist(rows, self._lake.arrow_schema(table))
-
-
-def _with_length_and_part(frame: UserFrame, part: Column) -> UserFrame:
-    """Let each message carry its length and its part through routing to the counts."""
-    carried = {FOR_COUNTS[c.MSG_LENGTH]: F.col(c.MSG_LENGTH), FOR_COUNTS[_PART]: part}
-    names = {name: name for name in carried}
-    return replace(frame, typed=frame.typed.withColumns(carried), names=names)
 
 
 def _hops_under(

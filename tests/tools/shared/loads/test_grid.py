@@ -124,7 +124,7 @@ def test_the_messages_give_the_same_grid_as_the_counts(lake, monkeypatch):
 
 @pytest.mark.parametrize("factor", [0, -1, float("nan"), float("inf")])
 def test_a_factor_must_be_a_positive_number(lake, factor):
-    with pytest.raises(UsageError, match="traffic-times"):
+    with pytest.raises(UsageError, match="traffic_times="):
         lake.sweep(traffic_times=factor)
 
 
