@@ -11,7 +11,6 @@ from datetime import datetime
 from typing import NamedTuple
 
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.channels import DOWN, is_capture
@@ -140,15 +139,19 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     trust = trust or Trust()
     catalog = snapshot_catalog(lake)
     lake = replace(lake, span=ALL_TIME)  # Backlogs can be older than the period.
-    captures = _captures_up_to(catalog, last_put)
+    captures = [
+        head for head in catalog.valid if is_capture(head) and (head.valid_from or 0) <= last_put
+    ]
     if not captures:
         return Basis(last_put, trust=trust)
 
-    last_event = _last_event(lake, catalog, captures[-1].snapshot_id)
+    # Each event that changes a capture starts a patch, whose `root` is that capture.
+    root = captures[-1].snapshot_id
+    patches = catalog.refs_for(name for name, patch in lake.patches().items() if patch.root == root)
     basis = Basis(
         last_put,
         captured_at=_status_captured_at(lake, captures) or _last_scrape(lake, period.last_put),
-        last_event=last_event,
+        last_event=patches[-1].valid_from if patches else None,
         trust=trust,
         first_capture=_first_capture_after(catalog, first_put),
     )
@@ -156,29 +159,15 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
         return basis
     # Messages have been held, so some from before the period may still wait, or may have failed
     # since the capture that was in force at its first put.
-    return _with_backlogs(lake, basis, _start_of_capture_at(first_put, captures), first_put)
+    starts = [head.valid_from or 0 for head in captures if (head.valid_from or 0) <= first_put]
+    return _with_backlogs(lake, basis, max(starts, default=first_put), first_put)
 
 
-def _captures_up_to(catalog: SnapshotCatalog, time: int) -> list[SnapshotHead]:
-    """Return the captures that have started by a time. The last of them is in force then."""
-    return [head for head in catalog.valid if is_capture(head) and (head.valid_from or 0) <= time]
-
-
-def _start_of_capture_at(time: int, captures: Sequence[SnapshotHead]) -> int:
-    """Return the start of the capture that is in force at a time; the time itself if none is."""
-    starts = [head.valid_from or 0 for head in captures]
-    return max((start for start in starts if start <= time), default=time)
-
-
-def _last_event(lake: Lake, catalog: SnapshotCatalog, snapshot_id: str) -> int | None:
-    """Return when an event last changed the capture `snapshot_id`; None if none has.
-
-    Each such change starts a patch of its timeline.
-    """
-    # A patch's `root` is the capture whose timeline it belongs to.
-    names = (name for name, patch in lake.patches().items() if patch.root == snapshot_id)
-    patches = catalog.refs_for(names)
-    return patches[-1].valid_from if patches else None
+def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
+    """Return the time of the last stored scrape of channel status up to a put; None if none is."""
+    earlier = (times[: bisect_right(times, last_put)] for times in scrape_times(lake).values())
+    last = max((times[-1] for times in earlier if times), default=None)
+    return to_epoch_micros(last) if last else None
 
 
 def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | None:
@@ -192,13 +181,6 @@ def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | N
     while capture.base in earlier and _status_sources(lake, capture.base) == sources:
         capture = earlier.pop(capture.base)
     return capture.valid_from
-
-
-def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
-    """Return the time of the last stored scrape of channel status up to a put; None if none is."""
-    earlier = (times[: bisect_right(times, last_put)] for times in scrape_times(lake).values())
-    last = max((times[-1] for times in earlier if times), default=None)
-    return to_epoch_micros(last) if last else None
 
 
 def _first_capture_after(catalog: SnapshotCatalog, put_time: int) -> int | None:
@@ -250,30 +232,7 @@ def _status_sources(lake: Lake, snapshot_id: str) -> set[str]:
 def _with_backlogs(lake: Lake, basis: Basis, capture_start: int, first_put: int) -> Basis:
     """Return the basis with what the counts of its period do not show about backlogs.
 
-    That is the number of earlier messages that still wait, the number that failed after a wait, and
-    the first time at which a transmission queue may have been full. Failures count from
-    `capture_start`, the start of the capture in force at the period's `first_put`.
-    """
-    all_waiting = 0
-    all_failed = 0
-    overflows = []
-    by_queue = _backlogs_by_queue(lake, capture_start, first_put, basis.last_put)
-    for xmitq, qmgr, full_at, waiting, failed in by_queue.collect():
-        all_waiting += waiting
-        all_failed += failed
-        if full_at is not None:
-            overflows.append(WouldFill(full_at, xmitq, qmgr))
-    would_fill = min(overflows, default=None)
-    return replace(
-        basis, earlier_waiting=all_waiting, earlier_failed=all_failed, would_fill=would_fill
-    )
-
-
-def _backlogs_by_queue(lake: Lake, capture_start: int, first_put: int, last_put: int) -> DataFrame:
-    """Sum the waits that concern the period from `first_put` to `last_put`, by transmission queue.
-
-    The columns are the queue, its queue manager, its first possible overflow in the period, the
-    earlier messages that still wait, and those that have failed since `capture_start`.
+    Failures count from `capture_start`, the start of the capture in force at `first_put`.
     """
     # A null WAIT_END means that the wait has not ended. FAILS_NEXT means that the message fails
     # before any further wait, and LEFT_AT is when it left the queue.
@@ -283,15 +242,27 @@ def _backlogs_by_queue(lake: Lake, capture_start: int, first_put: int, last_put:
     # Most waits have ended without harm, and their counts need not be read.
     waits = waits.where(stays | fails | F.col(IS_OVER_LIMIT))
     counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID)
-    rows = waits.join(counts, HELD_PATH_ID).where(F.unix_micros(FIRST_PUT) <= last_put)
+    rows = waits.join(counts, HELD_PATH_ID).where(F.unix_micros(FIRST_PUT) <= basis.last_put)
 
     # IS_OVER_LIMIT marks a message that would have found its queue full, had the outage lasted.
     # Without an earlier wait, REACHED_AT is null, and it was queued at its put.
     is_earlier = F.unix_micros(LAST_PUT) < first_put
     queued_at = F.unix_micros(F.coalesce(REACHED_AT, FIRST_PUT))
     over_limit_at = F.when(F.col(IS_OVER_LIMIT) & ~is_earlier, queued_at)
-    return rows.groupBy(c.XMITQ, AT_QMGR).agg(
+    by_queue = rows.groupBy(c.XMITQ, AT_QMGR).agg(
         F.min(over_limit_at),
         F.sum(F.when(is_earlier & stays, F.col(WEIGHT)).otherwise(0)),
         F.sum(F.when(is_earlier & fails, F.col(WEIGHT)).otherwise(0)),
+    )
+    all_waiting = 0
+    all_failed = 0
+    overflows = []
+    for xmitq, qmgr, full_at, waiting, failed in by_queue.collect():
+        all_waiting += waiting
+        all_failed += failed
+        if full_at is not None:
+            overflows.append(WouldFill(full_at, xmitq, qmgr))
+    would_fill = min(overflows, default=None)
+    return replace(
+        basis, earlier_waiting=all_waiting, earlier_failed=all_failed, would_fill=would_fill
     )

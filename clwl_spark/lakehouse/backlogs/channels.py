@@ -10,15 +10,20 @@ SEMANTICS.
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cached_property, wraps
 from itertools import islice, pairwise
-from typing import Final, NamedTuple
+from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
-from clwl_spark.routing.paths.channels import Crossing, Link, cluster_crossing, sender_crossing
+from clwl_spark.routing.paths.channels import (
+    Link,
+    cluster_crossing,
+    sender_crossing,
+    status_tier,
+)
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import max_depth
@@ -52,6 +57,27 @@ _RUNNING: Final = "RUNNING"
 _STOPPED: Final = "STOPPED"
 _CLOCK_DIFFERENCE: Final = 60 * SECOND
 _OPEN_SNAPSHOTS: Final = 16
+
+
+_Owner = TypeVar("_Owner")
+_Arguments = ParamSpec("_Arguments")
+_Result = TypeVar("_Result")
+
+
+def cached_method(
+    method: Callable[Concatenate[_Owner, _Arguments], _Result],
+) -> Callable[Concatenate[_Owner, _Arguments], _Result]:
+    """Cache a method's results on its object, so that they are freed with it."""
+
+    @wraps(method)
+    def cached(owner: _Owner, /, *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
+        results: dict[object, _Result] = vars(owner).setdefault("_results", {})
+        key = (method, *args, *kwargs.items())
+        if key not in results:
+            results[key] = method(owner, *args, **kwargs)
+        return results[key]
+
+    return cached
 
 
 class ChannelState(NamedTuple):
@@ -193,12 +219,6 @@ class ChannelHistory:
             position for position, (start, end) in enumerate(pairwise(self.times)) if start == end
         }
 
-        # These cache the results of `_relevant_snapshots`, `state`, `outage` and `_patches_after`.
-        self._relevant: dict[tuple[int, tuple[Subject, ...]], list[int]] = {}
-        self._states: dict[tuple[Link, str], ChannelState] = {}
-        self._outages: dict[tuple[Link, int, bool], Outage] = {}
-        self._patches: dict[int, dict[Subject, list[int]]] = {}
-
     def in_force(self, time: int) -> int:
         """Return the snapshot that applies at a time, or the first one if none has started."""
         return max(bisect_right(self.times, time) - 1, 0)
@@ -247,10 +267,11 @@ class ChannelHistory:
         """Return a link's state in the snapshot at a position."""
         # One snapshot stands in for all those of a timeline in which this channel has the same
         # status, so the state is read only once.
-        stand_in = self.paths_of.stand_in(self.names[position], (_subject(link),))
-        if (link, stand_in) not in self._states:
-            self._states[link, stand_in] = _read_state(self.paths_of(stand_in).network, link)
-        return self._states[link, stand_in]
+        return self._state_in(link, self.paths_of.stand_in(self.names[position], (_subject(link),)))
+
+    @cached_method
+    def _state_in(self, link: Link, snapshot_id: str) -> ChannelState:
+        return _read_state(self.paths_of(snapshot_id).network, link)
 
     def later(self, link: Link, position: int, *also: Subject) -> Iterator[int]:
         """Yield the positions after `position` at which something can change for a link.
@@ -266,26 +287,23 @@ class ChannelHistory:
             first_later = bisect_right(relevant, position)
             yield from islice(relevant, first_later, None)
 
+    @cached_method
     def _relevant_snapshots(self, head: int, subjects: tuple[Subject, ...]) -> list[int]:
         """Return a head, and those of its patches that change one of some subjects, in order."""
-        if (head, subjects) not in self._relevant:
-            positions = {head}
-            for subject in subjects:
-                positions.update(self._patches_after(head).get(subject, ()))
-            # A superseded snapshot is never in force, because the next starts at the same time.
-            self._relevant[head, subjects] = sorted(positions - self._superseded)
-        return self._relevant[head, subjects]
+        patches = self._patches_after(head)
+        positions = {head}.union(*(patches.get(subject, ()) for subject in subjects))
+        # A superseded snapshot is never in force, because the next starts at the same time.
+        return sorted(positions - self._superseded)
 
-    def _patches_after(self, head: int) -> Mapping[Subject, Sequence[int]]:
+    @cached_method
+    def _patches_after(self, head: int) -> Mapping[Subject, set[int]]:
         """Return the positions of a head's patches, by each subject that they change."""
-        if head not in self._patches:
-            patches = defaultdict(list)
-            for name, changes in self.paths_of.changes(self.names[head]).items():
-                subjects = {subject for change in changes for subject in change.subjects}
-                for subject in subjects:
-                    patches[subject].append(self.positions[name])
-            self._patches[head] = patches
-        return self._patches[head]
+        patches = defaultdict(set)
+        for name, changes in self.paths_of.changes(self.names[head]).items():
+            for change in changes:
+                for subject in change.subjects:
+                    patches[subject].add(self.positions[name])
+        return patches
 
     def can_send(self, link: Link, position: int, *, was_down: bool) -> bool:
         """Return whether a link sends its backlog under a snapshot.
@@ -331,17 +349,15 @@ class ChannelHistory:
         """Return whether a snapshot's own evidence shows that a link's channel is RUNNING."""
         return self.state(link, position).status == _RUNNING and self.is_reported(link, position)
 
+    def next_sending(self, link: Link, position: int, *also: Subject, was_down: bool) -> int | None:
+        """Return the first of the `later` snapshots under which a link `can_send`, if any."""
+        for later in self.later(link, position, *also):
+            if self.can_send(link, later, was_down=was_down):
+                return later
+        return None
+
+    @cached_method
     def outage(self, link: Link, position: int, *, was_down: bool) -> Outage:
-        """Return when a link that is down sends again, and for how long its outage is proven.
-
-        `was_down` means that a status showed the channel down, so only a status can end the outage.
-        """
-        key = (link, position, was_down)
-        if key not in self._outages:
-            self._outages[key] = self._follow_outage(link, position, was_down=was_down)
-        return self._outages[key]
-
-    def _follow_outage(self, link: Link, position: int, *, was_down: bool) -> Outage:
         """Find the snapshot that ends an outage, and the time up to which it certainly lasted.
 
         The link waits at `position`. A channel may have recovered unseen between two snapshots, so
@@ -360,19 +376,8 @@ class ChannelHistory:
             elif self.captured_depth(link, later):
                 # This capture shows room on the queue, so later evidence cannot prove that it was
                 # full before. Only the end of the outage is still needed.
-                return Outage(self._next_sending(link, later, was_down=was_down), lasted_until)
+                return Outage(self.next_sending(link, later, was_down=was_down), lasted_until)
         return Outage(None, lasted_until)
-
-    def _next_sending(self, link: Link, position: int, *, was_down: bool) -> int | None:
-        """Return the first snapshot after a position under which a link sends, if any.
-
-        `was_down` means that a status showed the channel down, so only a status can show it
-        sending.
-        """
-        for later in self.later(link, position):
-            if self.can_send(link, later, was_down=was_down):
-                return later
-        return None
 
     def captured_depth(self, link: Link, position: int) -> CapturedDepth | None:
         """Return the depth that a capture shows for a link's queue, which can be zero (P68).
@@ -415,18 +420,15 @@ class ChannelHistory:
         if state.effective_status not in DOWN:
             return True  # A fault in the definitions does not come and go, as a connection does.
 
-        depth = self._depth_shown(link, position)
-        return depth >= self.capacity(link.qmgr, link.xmitq, since).limit
-
-    def _depth_shown(self, link: Link, position: int) -> int:
-        """Return a queue's depth in a capture: its CURDEPTH, or its channels' backlogs if more."""
-        backlog = self.state(link, position).backlog
+        # The queue's depth is its CURDEPTH, or its channels' backlogs if those are more.
+        backlog = state.backlog
         if backlog and link.channel:  # Other cluster channels can share the queue.
             statuses = self.network(position).snapshot.lookup(CHANNEL_STATUS, c.QMGR, [link.qmgr])
             # A channel whose status names no transmission queue is taken to use this one.
-            sharing = (row for row in statuses if row[c.XMITQ] in (None, "", link.xmitq))
-            backlog = sum(row[c.BACKLOG] or 0 for row in sharing)
-        return max(backlog, self.capacity(link.qmgr, link.xmitq, position).depth)
+            shared = (None, "", link.xmitq)
+            backlog = sum(row[c.BACKLOG] or 0 for row in statuses if row[c.XMITQ] in shared)
+        depth = max(backlog, self.capacity(link.qmgr, link.xmitq, position).depth)
+        return depth >= self.capacity(link.qmgr, link.xmitq, since).limit
 
     def proven_until(self, link: Link, position: int, crossings: Crossings) -> int:
         """Return the time up to which an outage is known to have lasted; FIRST if nothing is.
@@ -462,9 +464,11 @@ class ChannelHistory:
         """
         capture = self.capture_of(position)
         # Position 0 is the first snapshot, so the search cannot go further back.
-        while capture and self.state(link, capture).wait:
-            if self._confirms(link, capture, capture):
-                break
+        while (
+            capture
+            and self.state(link, capture).wait
+            and not self._confirms(link, capture, capture)
+        ):
             capture = self.capture_of(capture - 1)
         return capture
 
@@ -549,28 +553,7 @@ def _subject(link: Link) -> Subject:
 
 
 def _read_state(network: Network, link: Link) -> ChannelState:
-    """Work out a link's state from one snapshot's definitions and status rows."""
-    crossing, rows = _crossing_and_status(network, link)
-    # A channel can have several instances, and the one in the best tier decides.
-    best_status = min((row[c.STATUS] or "" for row in rows), key=_tier, default="")
-    is_running = best_status == _RUNNING
-    backlog = sum(row[c.BACKLOG] or 0 for row in rows)
-    is_gone = bool(link.channel) and not is_running and not _cluster_has_channel(network, link)
-    return ChannelState(
-        channel=crossing.link.channel,
-        status=best_status,
-        wait=crossing.wait and at_root(network, crossing.wait),
-        is_gone=is_gone,
-        # Nothing is certain about a queue manager that is known only from others' caches.
-        is_unsure=_may_be_failing(best_status, backlog) or link.qmgr not in network.defined,
-        backlog=backlog,
-        in_doubt=_messages_in_doubt(rows),
-        rows=rows,
-    )
-
-
-def _crossing_and_status(network: Network, link: Link) -> tuple[Crossing, list[Row]]:
-    """Return what a link does with a short, queued message, and its sending end's status rows."""
+    """Work out what a link does with a short, queued message in one snapshot."""
     if link.channel:  # Only a cluster channel's link names its channel.
         table = CHANNEL_STATUS
         # A blank status is looked up in the snapshot.
@@ -580,35 +563,33 @@ def _crossing_and_status(network: Network, link: Link) -> tuple[Crossing, list[R
         crossing = sender_crossing(
             network, link.qmgr, link.xmitq, link.dest, length=0, is_queued=True
         )
-    instances = network.rows(table, crossing.link.qmgr, c.CHANNEL, crossing.link.channel)
-    # Without their snapshot, the rows of two captures can be compared.
-    rows = [row | {c.SNAPSHOT_ID: None} for row in instances if _sends_over(row, link)]
-    return crossing, rows
+    # Without their snapshot, the rows of two captures can be compared. One cluster channel name can
+    # have instances to several partners, and a blank partner matches any.
+    rows = [
+        row | {c.SNAPSHOT_ID: None}
+        for row in network.rows(table, crossing.link.qmgr, c.CHANNEL, crossing.link.channel)
+        if row[c.CHLTYPE] in _SENDING
+        and (not link.channel or row[c.REMOTE_QMGR] in ("", link.dest))
+    ]
 
-
-def _may_be_failing(status: str, backlog: int) -> bool:
-    """Return whether a channel may just be between two retries."""
-    is_idle_with_messages = backlog > 0 and status != _RUNNING
-    is_between_states = _tier(status) > 1
-    return is_between_states or is_idle_with_messages
-
-
-def _messages_in_doubt(statuses: Sequence[Row]) -> int:
-    """Sum the in-doubt batches of a channel's instances. CURMSGS is the size of such a batch."""
-    sizes = [status[c.CURMSGS] for status in statuses if status.get(c.INDOUBT) == "YES"]
-    return sum(DEFAULT_BATCHSZ if size is None else size for size in sizes)
-
-
-def _sends_over(status: Row, link: Link) -> bool:
-    """Return whether a status row is that of a link's sending end."""
-    # One cluster channel name can have instances to several partners. A blank partner matches any.
-    has_same_partner = not link.channel or status[c.REMOTE_QMGR] in ("", link.dest)
-    return status[c.CHLTYPE] in _SENDING and has_same_partner
-
-
-def _tier(status: str) -> int:
-    """Return a channel status's rank in workload balancing. Tier 1 is the best."""
-    return STATUS_TIERS.get(status, 1)
+    # A channel can have several instances, and the one in the best tier decides.
+    best_status = min((row[c.STATUS] or "" for row in rows), key=status_tier, default="")
+    is_running = best_status == _RUNNING
+    backlog = sum(row[c.BACKLOG] or 0 for row in rows)
+    may_be_failing = status_tier(best_status) > 1 or (backlog > 0 and not is_running)
+    # CURMSGS is the size of an in-doubt batch.
+    batches = [row[c.CURMSGS] for row in rows if row.get(c.INDOUBT) == "YES"]
+    return ChannelState(
+        channel=crossing.link.channel,
+        status=best_status,
+        wait=crossing.wait and at_root(network, crossing.wait),
+        is_gone=bool(link.channel) and not is_running and not _cluster_has_channel(network, link),
+        # Nothing is certain about a queue manager that is known only from others' caches.
+        is_unsure=may_be_failing or link.qmgr not in network.defined,
+        backlog=backlog,
+        in_doubt=sum(DEFAULT_BATCHSZ if size is None else size for size in batches),
+        rows=rows,
+    )
 
 
 def _cluster_has_channel(network: Network, link: Link) -> bool:

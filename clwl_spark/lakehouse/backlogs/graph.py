@@ -10,10 +10,17 @@ The size of the result depends on the estate and its outages, and not on the num
 import math
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
+from itertools import chain, product
 from operator import itemgetter
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.backlogs.channels import DOWN, CapturedDepth, ChannelHistory, ShownBacklog
+from clwl_spark.lakehouse.backlogs.channels import (
+    DOWN,
+    CapturedDepth,
+    ChannelHistory,
+    ShownBacklog,
+    cached_method,
+)
 from clwl_spark.lakehouse.backlogs.model import (
     Backlog,
     CapturedBacklog,
@@ -35,7 +42,13 @@ from clwl_spark.lakehouse.backlogs.routes import (
     ineligible_reason,
     moves_away,
 )
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, ending_alike, is_doubt, with_endings
+from clwl_spark.lakehouse.backlogs.rows import (
+    ENDINGS,
+    ending_alike,
+    ending_row,
+    is_doubt,
+    with_endings,
+)
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.vocabulary import (
     Bind,
@@ -51,7 +64,6 @@ from clwl_spark.routing.links.hops import ending_rows, status_subjects
 from clwl_spark.routing.links.legs import (
     SETTLED,
     Leg,
-    LegEnding,
     LegResult,
     arrivals_over,
     evaluate_legs,
@@ -110,14 +122,6 @@ _ROUTE: Final = (
 """The columns of a hop that are also fields of its `Leg`."""
 _Starts = Mapping[int, Mapping[Traits, Sequence[int]]]
 """By path and traits, the steps of the first hop."""
-
-
-class _Place(NamedTuple):
-    """A transmission queue in the snapshot at a position."""
-
-    qmgr: str
-    xmitq: str
-    position: int
 
 
 class _LegGroup(NamedTuple):
@@ -233,7 +237,6 @@ class StepPlanner:
 
         # Each pass adds to these, and the next one builds on them.
         self._evaluations: dict[tuple[_LegGroup, Leg], _Evaluation] = {}
-        self._outages: dict[tuple[Link, int], tuple[Row, int | None]] = {}
         # The (link, position) pairs at which a message can block the channel.
         self._blockable: set[tuple[Link, int]] = set()
         # The (queue manager, transmission queue, position) at which MAXDEPTH can be reached.
@@ -243,7 +246,7 @@ class StepPlanner:
         positions = range(period.first, len(history.names))
         for backlog in earlier:
             if backlog.ending[DISPOSITION] == Disposition.BLOCKING:
-                self._blockable.update((backlog.link, position) for position in positions)
+                self._blockable.update(product([backlog.link], positions))
         self._clear()
 
     def _clear(self) -> None:
@@ -360,27 +363,15 @@ class StepPlanner:
         `starts` has the numbers of the first hop's steps, by path and traits.
         """
         first_puts = []
-        for link in {backlog.link for backlog in self._earlier}:
-            for snapshot_id in self._period.captures:
-                position = self._history.positions[snapshot_id]
-                for depth in self._limiting_depths(link, position):
-                    first_puts += self._first_puts_if_exceeded(starts, depth, position)
+        links = {backlog.link for backlog in self._earlier}
+        for link, snapshot_id in product(links, self._period.captures):
+            position = self._history.positions[snapshot_id]
+            for depth in self._limiting_depths(link, position):
+                on_queue = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
+                earlier_messages = sum(backlog.messages for backlog in on_queue)
+                if earlier_messages + self._most_waiting(starts, depth, position) > depth.messages:
+                    first_puts += [backlog.first_put for backlog in on_queue]
         return min(first_puts, default=None)
-
-    def _first_puts_if_exceeded(
-        self, starts: _Starts, depth: CapturedDepth, position: int
-    ) -> list[int]:
-        """Return when the earlier backlogs on a queue began, if they may not fit its CURDEPTH.
-
-        Their oldest messages may then have left, so they have to be simulated from those put times.
-        The list is empty if all messages fit. `depth` is the CURDEPTH in the capture at `position`.
-        """
-        on_queue = [backlog for backlog in self._earlier if depth.covers(backlog.link)]
-        earlier_messages = sum(backlog.messages for backlog in on_queue)
-        new_messages = self._most_waiting(starts, depth, position)
-        if earlier_messages + new_messages <= depth.messages:
-            return []
-        return [backlog.first_put for backlog in on_queue]
 
     def _most_waiting(self, starts: _Starts, depth: CapturedDepth, position: int) -> int:
         """Return an upper limit for the period's messages that wait on a queue at a capture.
@@ -492,23 +483,16 @@ class StepPlanner:
         The ID of its `path` is added to the paths from which that backlog is filled.
         """
         shown = self._note_brief_run(link, step.position)
-        if shown:
-            wait = self._history.state(link, shown.capture).wait
-            step.unsent = Unsent(shown.capture, _ending_row(wait)) if wait else None
+        # Otherwise the next capture must be the first to show the link down, with its XQMSGSA.
+        capture = shown.capture if shown else self._history.next_backlog(link, step.position)
+        if capture is None or not (state := self._history.state(link, capture)).wait:
             return
-        # This is None unless the next capture is the first to show the link down, and has its
-        # XQMSGSA. Which messages make up that backlog is decided later, from those of all paths
-        # that use the link (P60).
-        capture = self._history.next_backlog(link, step.position)
-        if capture is None:
-            return
-        state = self._history.state(link, capture)
-        if state.wait:
-            step.unsent = Unsent(capture, _ending_row(state.wait))
-            backlog = self._unsent.setdefault(
-                (link, capture), CapturedBacklog(state.backlog, set())
-            )
-            backlog.paths.add(path)
+        step.unsent = Unsent(capture, ending_row(state.wait))
+        if not shown:
+            # Which messages make up that backlog is decided later, from those of all paths that
+            # use the link (P60).
+            backlog = CapturedBacklog(state.backlog, set())
+            self._unsent.setdefault((link, capture), backlog).paths.add(path)
 
     def _note_brief_run(self, link: Link, position: int) -> ShownBacklog | None:
         """Note and return the captured backlog that a link may keep despite sending just now."""
@@ -643,16 +627,12 @@ class StepPlanner:
         self._finish_step(step, put)
         return number
 
-    def _is_last(self, put: _Put) -> bool:
-        """Return whether a put is on the last hop that is followed."""
-        return put.reaches(self._period.hop_limit)
-
     def _end_of(self, put: _Put, result: LegResult) -> str | None:
         """Return the value of a hop's column `ends`; None if its path continues."""
         if result.end:
             return result.end.value
         # MORE_HOPS means that the route continues, but is not followed beyond the hop limit.
-        return "MORE_HOPS" if self._is_last(put) else None
+        return "MORE_HOPS" if put.reaches(self._period.hop_limit) else None
 
     def _onward(self, put: _Put, position: int, result: LegResult) -> Sequence[Choice]:
         """Add the steps of the put on the next queue manager, and return the choices among them.
@@ -661,7 +641,7 @@ class StepPlanner:
         """
         # `to` is the next put. SETTLED means that the message has ended here, and `to` only shows
         # where its route would lead.
-        if result.to is None or result.arrival == SETTLED or self._is_last(put):
+        if result.to is None or result.arrival == SETTLED or put.reaches(self._period.hop_limit):
             return ()
         next_hop = {HOP: put.row[HOP] + 1}
         origin = _Put(next_hop, position, result.arrival, put.traits, put.copy)
@@ -676,8 +656,19 @@ class StepPlanner:
         `is_queued` means that the message is on its transmission queue already. An evaluation that
         is deferred gives an empty result, and the next pass gets the real one.
         """
-        leg = _leg_of(put, plan)
-        is_last = self._is_last(put)
+        # The leg names no snapshot, so it can be evaluated under any.
+        leg = Leg(
+            snapshot_id="",
+            plan_id=plan.plan[c.PLAN_ID],
+            at_qmgr=put.row[AT_QMGR],
+            bind=put.bind,
+            in_group=put.traits.in_group,
+            persistence=put.traits.persistence,
+            arrival=put.arrival,
+            msg_length=put.traits.length,
+            **{name: put.row[name] for name in _ROUTE},
+        )
+        is_last = put.reaches(self._period.hop_limit)
         # These are the channel statuses that the result can depend on. For a publication or a last
         # hop, that is ANY_STATUS, which stands for all of them.
         subjects = status_subjects(leg, plan, looks_ahead=is_last)
@@ -687,8 +678,8 @@ class StepPlanner:
         group = _LegGroup(snapshot_id, is_last, is_queued, was_chosen_earlier)
 
         if (group, leg) not in self._evaluations:
-            if was_chosen_earlier:
-                plan = _without_statuses(plan)
+            if was_chosen_earlier:  # A blank status is looked up in the snapshot.
+                plan = PutPlan(plan.plan, [row | {c.STATUS: ""} for row in plan.candidates], ())
             if ANY_STATUS in subjects:  # These need queries, so they wait for the end of the pass.
                 self._deferred[group][leg] = plan
                 return _Evaluation(LegResult(()), [])
@@ -727,16 +718,20 @@ class StepPlanner:
 
         # Set `down`, the ending of a message that waits for its channel. In a publication, only
         # some copies may wait.
-        is_publication = _is_publication(put, endings)
+        # The put may itself be a subscriber's copy, whose own subscription does not count.
+        own_subscription = put.row.get(SUBSCRIPTION)
+        is_publication = any(row[SUBSCRIPTION] not in (None, own_subscription) for row in endings)
         routes = is_publication and self._routes.find(request_of(put.row), put.position)
         if routes:
             self._divide_copies(step, put, routes.plan)
         elif step.link:
-            step.down = _first_waiting(endings)
+            step.down = _first(endings, Disposition.WAITING)
 
         # A channel that runs can still be blocked by this message.
         if step.link and not step.down:
-            step.blocks = _blocking(step.endings, self._channel_name(step.link, put.position))
+            step.blocks = _first(
+                step.endings, Disposition.BLOCKING, self._channel_name(step.link, put.position)
+            )
         return step
 
     def _link_of(self, put: _Put) -> Link:
@@ -761,7 +756,11 @@ class StepPlanner:
         # Evaluated as already queued, the route has only the copies beyond the channel.
         remote = self._evaluate(put, plan, put.position, is_queued=True)
         local_endings = _copies_except(step.endings, remote.endings)
-        self._take_remote_copies(step, step.link, put, remote)
+        if self._history.state(step.link, put.position).wait:  # All of them wait with the step.
+            step.endings = remote.endings
+            step.down = _first(remote.endings, Disposition.WAITING)
+        else:  # Their puts to the subscribers' queues (`unrouted`) can still wait further on.
+            _take_copies(step, self._route_copies(put, remote.result.unrouted, remote.endings))
 
         # The local copies get a row of their own, because they are made even while the publication
         # waits.
@@ -770,19 +769,6 @@ class StepPlanner:
             cells = {PART: Part.COPIES.value, HAPPENS: False}
             step.local = [with_endings(put.row, local.settled) | cells]
             step.local_puts = local.puts
-
-    def _take_remote_copies(self, step: Step, link: Link, put: _Put, remote: _Evaluation) -> None:
-        """Store in a publication's step how the copies for subscribers beyond its channel end.
-
-        `remote` is the evaluation of only those copies.
-        """
-        is_channel_down = self._history.state(link, put.position).wait
-        if is_channel_down:  # All of these copies wait with the step.
-            step.endings = remote.endings
-            step.down = _first_waiting(remote.endings)
-        else:  # Their puts to the subscribers' queues (`unrouted`) can still wait further on.
-            copies = self._route_copies(put, remote.result.unrouted, remote.endings)
-            _take_copies(step, copies)
 
     def _route_local_copies(
         self, put: _Put, plan: PutPlan, endings: Sequence[Row]
@@ -793,7 +779,7 @@ class StepPlanner:
         destination queue is remote. `endings` are the expected endings of all these copies.
         """
         local_transfers = []
-        if _first_waiting(endings):
+        if _first(endings, Disposition.WAITING):
             transfers = self._evaluate(put, plan, put.position).result.unrouted
             # A transfer with a `crossing` is the publication's own trip over a channel.
             local_transfers = [transfer for transfer in transfers if not transfer.crossing]
@@ -811,9 +797,13 @@ class StepPlanner:
         choices: list[Choice] = []
         for transfer in transfers:
             subscription = transfer.subscription.sub_name if transfer.subscription else None
-            copy_endings = _endings_of_copy(endings, subscription)
-            if transfer.to and _first_waiting(copy_endings):
-                copy = _Copy(subscription, _share_of(copy_endings), transfer.fallback)
+            copy_endings = [
+                row for row in endings if not is_doubt(row) and row[SUBSCRIPTION] == subscription
+            ]
+            if transfer.to and _first(copy_endings, Disposition.WAITING):
+                # COPIES is the expected number of copies with an ending, per publication.
+                share = min(round(sum(row[COPIES] for row in copy_endings), 9), 1.0)
+                copy = _Copy(subscription, share, transfer.fallback)
                 request = transfer.to.request("")
                 choices += self._choose(request, put.of_copy(copy), sender=transfer.to.qmgr)
                 replaced_endings += copy_endings
@@ -832,7 +822,7 @@ class StepPlanner:
         if (link.qmgr, link.xmitq, step.position) in self._fillable:
             ending = self._ending_if_full(put, link)
             capacity = self._history.capacity(link.qmgr, link.xmitq, step.position)
-            step.overflow = Overflow(capacity, _ending_row(ending))
+            step.overflow = Overflow(capacity, ending_row(ending))
         self._note_block(step, link)
         # The message can wait if its channel is down, if the next capture shows a backlog that it
         # may be in (`unsent`), or if a message can block the channel.
@@ -864,29 +854,20 @@ class StepPlanner:
         history = self._history
         next_steps = [self._steps[number] for choice in step.following for number in choice.steps]
         # The message blocks the link if its channel cannot carry it, or cannot put it at the other
-        # end.
-        if not (step.blocks or any(map(_can_block_inbound, next_steps))):
+        # end: always, or while a queue is full.
+        if not step.blocks and not any(
+            later.blocks_inbound
+            or (later.overflow and later.overflow.ending[DISPOSITION] == Disposition.BLOCKING)
+            for later in next_steps
+        ):
             return
+
         # The message is tried again under the next snapshot whose statuses show that the channel
         # can send (P64). Without one, the block lasts to the end.
-        later = history.later(link, step.position, (c.QMGR, link.dest))
-        attempts = (
-            position for position in later if history.can_send(link, position, was_down=True)
-        )
-        next_attempt = next(attempts, len(history.names))
-        self._blockable.update((link, position) for position in range(step.position, next_attempt))
+        attempt = history.next_sending(link, step.position, (c.QMGR, link.dest), was_down=True)
+        self._blockable.update(product([link], range(step.position, attempt or len(history.names))))
 
-    def _outage_cells(self, link: Link, position: int) -> tuple[Row, int | None]:
-        """Describe a link's outage in a snapshot, and also return the position of its end.
-
-        The description consists of cells for a wait's row of `held_paths`. The end is None if no
-        later snapshot has one.
-        """
-        if (link, position) not in self._outages:
-            self._outages[link, position] = self._describe_outage(link, position)
-        cells, end = self._outages[link, position]
-        return dict(cells), end  # A copy, because each wait adds its own cells.
-
+    @cached_method
     def _describe_outage(self, link: Link, position: int) -> tuple[Row, int | None]:
         """Return the cells of `held_paths` for a link's outage, and the position of its end.
 
@@ -928,7 +909,8 @@ class StepPlanner:
         request = request_of(put.row)
         # If only the next capture shows the backlog, that capture describes the outage.
         start = step.unsent.capture if step.unsent else step.position
-        cells, end = self._outage_cells(link, start)
+        outage, end = self._describe_outage(link, start)
+        cells = dict(outage)  # Each wait adds its own cells.
         step.wait = Wait(cells)
         step.down_to_the_end = bool(step.down) and end is None
 
@@ -1028,8 +1010,10 @@ class StepPlanner:
         in_doubt = self._history.state(link, position).in_doubt
         wait.moves[position] = Move(choice, in_doubt)
         # It may stay if it is in an in-doubt batch, or if any new route refuses it.
+        # Within one queue it needs no room, and only a queue that can fill has an `overflow`.
         return not in_doubt and all(
-            _accepts_move(self._steps[number], link) for number in choice.steps
+            not step.is_refused and (not step.overflow or step.row[c.XMITQ] == link.xmitq)
+            for step in map(self._steps.__getitem__, choice.steps)
         )
 
     def _departed_step(
@@ -1049,7 +1033,7 @@ class StepPlanner:
         channel = self._channel_name(link, position)
         if waiting.blocks:  # The other end would refuse it, so it cannot have arrived.
             step.endings = [waiting.blocks]
-        elif result.to and not result.end and not self._is_last(put):
+        elif result.to and not result.end and not put.reaches(self._period.hop_limit):
             # The route continues, so the message is taken to have crossed the channel.
             arrival = _arrival_over(channel, after_copies=bool(waiting.local))
             step.following = self._onward(put, position, result._replace(arrival=arrival))
@@ -1057,7 +1041,7 @@ class StepPlanner:
             text = f"the depth of {link.xmitq} on {link.qmgr} shows that the messages have left it"
             remedy = f"load the channel events of {link.qmgr}"
             ending = unknown_ending(link.qmgr, "NOT_FOLLOWED", link.xmitq, text, remedy)
-            step.endings = ending_alike(put.row, waiting, _ending_row(ending))[ENDINGS]
+            step.endings = ending_alike(put.row, waiting, ending_row(ending))[ENDINGS]
         return number
 
     def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
@@ -1072,7 +1056,9 @@ class StepPlanner:
         step = Step(row, position, copies.settled, copies=copies.expected)
         self._steps.append(step)
         step.following = [*copies.puts, *self._onward(put, position, result)]
-        step.blocks = _blocking(copies.settled, self._channel_name(link, position))
+        step.blocks = _first(
+            copies.settled, Disposition.BLOCKING, self._channel_name(link, position)
+        )
         # If a status shows the channel RUNNING, its whole backlog is sent, and no message blocks it
         # (P64).
         step.is_forced = self._history.shows_running(link, position)
@@ -1089,8 +1075,8 @@ class StepPlanner:
             return
         depths = self._greatest_depths(starts)
         # Only a few snapshots are cached at a time. In this order, none has to be opened twice.
-        for place in sorted(depths, key=lambda place: place.position):
-            capacity = self._history.capacity(place.qmgr, place.xmitq, place.position)
+        for place in sorted(depths, key=lambda place: place[-1]):
+            capacity = self._history.capacity(*place)
             if depths[place] + capacity.depth >= capacity.limit:
                 self._fillable.add(place)
 
@@ -1107,20 +1093,20 @@ class StepPlanner:
             for link in links
         )
 
-    def _greatest_depths(self, starts: _Starts) -> Counter[_Place]:
+    def _greatest_depths(self, starts: _Starts) -> Counter[tuple[str, str, int]]:
         """Count the most messages that can be waiting on each queue in each snapshot.
 
         `starts` has the first steps of each path. Every message of a path counts wherever any of
         them can wait, so this is an upper limit.
         """
-        depths: Counter[_Place] = Counter()
+        depths: Counter[tuple[str, str, int]] = Counter()
         for backlog in self._earlier:
             link = backlog.link
             for position in range(self._period.first, len(self._history.names)):
-                depths[_Place(link.qmgr, link.xmitq, position)] += backlog.messages
+                depths[link.qmgr, link.xmitq, position] += backlog.messages
         for path, first_steps in starts.items():
             for link, position, _subscription in self._possible_waits(first_steps):
-                depths[_Place(link.qmgr, link.xmitq, position)] += self._period.messages[path]
+                depths[link.qmgr, link.xmitq, position] += self._period.messages[path]
         return depths
 
     def _possible_waits(
@@ -1142,7 +1128,7 @@ class StepPlanner:
 
     def _reachable(self, first_steps: Mapping[Traits, Sequence[int]]) -> Iterator[Step]:
         """Yield each step that the messages of one path can take."""
-        unvisited = [number for numbers in first_steps.values() for number in numbers]
+        unvisited = list(chain.from_iterable(first_steps.values()))
         seen = set(unvisited)
         while unvisited:
             step = self._steps[unvisited.pop()]
@@ -1179,22 +1165,6 @@ def _next_steps(step: Step) -> set[int]:
     return numbers
 
 
-def _leg_of(put: _Put, plan: PutPlan) -> Leg:
-    """Describe a put as a `Leg`. This names no snapshot, so it can be evaluated under any."""
-    route = {name: put.row[name] for name in _ROUTE}
-    return Leg(
-        snapshot_id="",
-        plan_id=plan.plan[c.PLAN_ID],
-        at_qmgr=put.row[AT_QMGR],
-        bind=put.bind,
-        in_group=put.traits.in_group,
-        persistence=put.traits.persistence,
-        arrival=put.arrival,
-        msg_length=put.traits.length,
-        **route,
-    )
-
-
 def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
     """Select a stored path's rows that directly follow a step, or else those of its first hop."""
     hop = previous.row[HOP] + 1 if previous else 1
@@ -1207,12 +1177,6 @@ def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
     return next_rows
 
 
-def _without_statuses(plan: PutPlan) -> PutPlan:
-    """Blank a plan's outdated channel statuses, so that they are looked up in the snapshot."""
-    candidates = [candidate | {c.STATUS: ""} for candidate in plan.candidates]
-    return PutPlan(plan.plan, candidates, ())
-
-
 def _note_failed_put(step: Step, put: _Put) -> None:
     """Note whether a step's put is refused, and whether that blocks the channel which makes it."""
     # Only an ending on this queue manager can come from the put itself.
@@ -1222,33 +1186,24 @@ def _note_failed_put(step: Step, put: _Put) -> None:
         if not is_doubt(ending) and ending["final_qmgr"] == put.row[AT_QMGR]
     ]
     subscription = put.row.get(SUBSCRIPTION)  # None, unless this puts a subscriber's copy.
-    step.is_refused = any(_refuses_put(ending, subscription) for ending in endings_here)
+    # A message that is too big for its channel is queued first.
+    step.is_refused = any(
+        ending["final_reason"] not in (0, Reason.MSG_TOO_BIG_FOR_CHANNEL)
+        and ending[SUBSCRIPTION] == subscription
+        for ending in endings_here
+    )
     # A channel that can neither put nor dead-letter the message is blocked by it.
     if put.inbound_channel:
-        step.blocks_inbound = _blocking(endings_here, put.inbound_channel)
+        step.blocks_inbound = _first(endings_here, Disposition.BLOCKING, put.inbound_channel)
 
 
-def _is_publication(put: _Put, endings: Sequence[Row]) -> bool:
-    """Return whether a put is published, which shows in endings for subscribers' copies."""
-    # The put may itself be a subscriber's copy. The endings for that subscription do not count.
-    own_subscription = put.row.get(SUBSCRIPTION)
-    return any(ending[SUBSCRIPTION] not in (None, own_subscription) for ending in endings)
-
-
-def _endings_of_copy(endings: Sequence[Row], subscription: str | None) -> list[Row]:
-    """Select the endings of one subscription's copy from those of a publication."""
-    return [
-        ending
-        for ending in endings
-        if not is_doubt(ending) and ending[SUBSCRIPTION] == subscription
-    ]
-
-
-def _share_of(copy_endings: Sequence[Row]) -> float:
-    """Return the share of the publications that make a copy with one of these endings."""
-    # COPIES is the expected number of copies with an ending, per publication.
-    share: float = round(sum(ending[COPIES] for ending in copy_endings), 9)
-    return min(share, 1.0)
+def _first(endings: Sequence[Row], how: Disposition, channel: str | None = None) -> Row | None:
+    """Return the first ending with which a message waits for, or blocks, any channel or one."""
+    for ending in endings:
+        is_on_channel = channel is None or ending[c.CHANNEL] == channel
+        if not is_doubt(ending) and ending[DISPOSITION] == how and is_on_channel:
+            return ending
+    return None
 
 
 def _arrival_over(channel: str, *, after_copies: bool) -> str:
@@ -1288,52 +1243,3 @@ def _take_copies(step: Step, copies: _RoutedCopies) -> None:
     step.endings = copies.settled
     step.copies = copies.expected
     step.following = copies.puts
-
-
-def _refuses_put(ending: Row, subscription: str | None) -> bool:
-    """Return whether a put itself fails. A message too big for its channel is queued first.
-
-    `subscription` is that of the copy that is put, or None for the message itself. The failure of
-    another subscriber's copy does not count.
-    """
-    has_failed = ending["final_reason"] not in (0, Reason.MSG_TOO_BIG_FOR_CHANNEL)
-    return bool(has_failed and ending[SUBSCRIPTION] == subscription)
-
-
-def _can_block_inbound(step: Step) -> bool:
-    """Return whether a put can block the channel that makes it, always or if its queue is full."""
-    overflow = step.overflow
-    blocks_if_full = overflow and overflow.ending[DISPOSITION] == Disposition.BLOCKING
-    return bool(step.blocks_inbound or blocks_if_full)
-
-
-def _accepts_move(step: Step, old: Link) -> bool:
-    """Return whether a reallocation always succeeds. Within one queue, it needs no room.
-
-    `step` is the put on the new route, and `old` is the link that the message leaves.
-    """
-    # A step has an `overflow` only if its transmission queue can fill.
-    has_room = not step.overflow or step.row[c.XMITQ] == old.xmitq
-    return has_room and not step.is_refused
-
-
-def _first_waiting(endings: Sequence[Row]) -> Row | None:
-    """Return the first ending with which a message waits, if there is one."""
-    for ending in endings:
-        if not is_doubt(ending) and ending[DISPOSITION] == Disposition.WAITING:
-            return ending
-    return None
-
-
-def _blocking(endings: Sequence[Row], channel: str) -> Row | None:
-    """Return the first ending with which a message blocks a channel, if there is one."""
-    for ending in endings:
-        is_blocking = not is_doubt(ending) and ending[DISPOSITION] == Disposition.BLOCKING
-        if is_blocking and ending[c.CHANNEL] == channel:
-            return ending
-    return None
-
-
-def _ending_row(ending: Ending) -> Row:
-    """Convert an `Ending` to a row of `hop_endings`."""
-    return ending_rows([LegEnding(ending)])[0]

@@ -3,8 +3,7 @@
 The channel of the link for which it waits is blank unless it is a cluster channel.
 """
 
-from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes
@@ -12,7 +11,7 @@ from clwl_spark.mq.algorithm.rules import BY_NUMBER, SAME_ROUTE, rule_numbers_in
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, Algorithm, PlanKind
 from clwl_spark.routing.paths.channels import Link
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.waiting import IneligibleReason
 
@@ -47,25 +46,14 @@ def why_no_other_route(
     if not others:
         return f"{link.qmgr} knows no other instance of {target}"
 
-    obstacles, has_free_route = _describe_obstacles(others)
+    by_obstacle = group_by(others, lambda name: _obstacle(others[name]))
+    has_free_route = bool(by_obstacle.pop(None, []))
+    obstacles = [f"{obstacle} {join_names(names)}" for obstacle, names in by_obstacle.items()]
     why_it_stays = _why_it_stays(
         routes, link, stay_reason, is_bound=is_bound, has_free_route=has_free_route
     )
     clauses = ", and ".join([*why_it_stays, *obstacles])
     return f"When {link.qmgr} sends to {target}, {clauses}"
-
-
-def _describe_obstacles(others: Mapping[str, Row]) -> tuple[list[str], bool]:
-    """Return a clause for each obstacle of the other routes, and whether any route has none.
-
-    `others` has a candidate for each route, by the name that the clauses use for it.
-    """
-    names_by_obstacle = defaultdict(list)
-    for name, candidate in others.items():
-        names_by_obstacle[_obstacle(candidate)].append(name)
-    free_routes = names_by_obstacle.pop(None, [])
-    clauses = [f"{obstacle} {join_names(names)}" for obstacle, names in names_by_obstacle.items()]
-    return clauses, bool(free_routes)
 
 
 def _why_it_stays(
@@ -112,19 +100,14 @@ def _other_candidates(
         # This candidate only duplicates a route that is also available through another cluster.
         if candidate[c.ELIMINATED_BY] == SAME_ROUTE:
             continue
+        # A gateway's channels in its other clusters are candidates too, but were never an option.
+        # CHANNEL_SHARED means that the sender is a member of the channel's cluster.
+        is_shared = candidate[c.INSTANCE_CLUSTER] == candidate[c.CHANNEL_CLUSTER]
         if candidate[c.DEST_QMGR] != link.dest:
             best[candidate[c.DEST_QMGR]] = candidate
-        elif candidate[c.CHANNEL] != link.channel and _is_in_same_cluster(candidate):
+        elif candidate[c.CHANNEL] != link.channel and is_shared and candidate[c.CHANNEL_SHARED]:
             best[f"{link.dest} over {candidate[c.CHANNEL]}"] = candidate
     return dict(sorted(best.items()))
-
-
-def _is_in_same_cluster(candidate: Row) -> bool:
-    """Return whether a candidate's channel is in the cluster of its queue and of the sender."""
-    # A gateway's channels in its other clusters are candidates too, but were never an option.
-    is_shared = candidate[c.INSTANCE_CLUSTER] == candidate[c.CHANNEL_CLUSTER]
-    # CHANNEL_SHARED means that the sender is a member of the channel's cluster.
-    return bool(is_shared and candidate[c.CHANNEL_SHARED])
 
 
 def _obstacle(candidate: Row) -> str | None:

@@ -15,7 +15,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from itertools import product
-from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -29,7 +28,7 @@ from clwl_spark.lakehouse.backlogs.channels import (
 )
 from clwl_spark.lakehouse.backlogs.model import Backlog, Traits
 from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, moves_away
-from clwl_spark.lakehouse.backlogs.rows import OUTAGE_CELLS, is_doubt
+from clwl_spark.lakehouse.backlogs.rows import OUTAGE_CELLS, is_doubt, read_endings, rows_by_path
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Disposition, Persistence
@@ -59,7 +58,6 @@ from clwl_spark.tables.counts import (
     LENGTH_CLASS,
     LONGEST,
     PATH_ID,
-    STEP,
     WEIGHT,
 )
 from clwl_spark.tables.hops import (
@@ -68,7 +66,6 @@ from clwl_spark.tables.hops import (
     ENDING_ID,
     FIRST_PLAN_ID,
     HAPPENS,
-    ORDINAL,
     SUBSCRIPTION,
 )
 from clwl_spark.tables.timestamps import FIRST
@@ -114,15 +111,6 @@ def holding_endings(source: TableSource) -> list[int]:
     rows = source.in_memory(HOP_ENDINGS.name, names=(ENDING_ID, DISPOSITION))
     holding = select_rows(rows, DISPOSITION, _HOLDING)
     return list(holding[ENDING_ID].to_pylist())
-
-
-def _read_endings(source: TableSource, ids: Collection[int]) -> dict[int, list[Row]]:
-    """Read the rows of `hop_endings` for some IDs. The worst ending of each ID comes first."""
-    rows = source.in_memory(HOP_ENDINGS.name, ENDING_ID, list(ids))
-    endings = defaultdict(list)
-    for row in rows.sort_by(ORDINAL).to_pylist():
-        endings[row[ENDING_ID]].append(row)
-    return endings
 
 
 def _queued_at(wait: Row) -> int:
@@ -196,7 +184,7 @@ class EarlierWaits:
         paths = history.source.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=names)
         hops = paths.filter(_is_at(history, paths, places)).filter(pc.field(HAPPENS))
         ending_ids = hops[ENDING_ID].unique()
-        endings = _read_endings(history.source, ending_ids.drop_null().to_pylist())
+        endings = read_endings(history.source, ending_ids)
         # A publication can be sent although a subscriber's copy waits further on.
         return not all(
             any(row[DISPOSITION] == Disposition.WAITING and not is_doubt(row) for row in rows)
@@ -216,21 +204,16 @@ class EarlierWaits:
         position = history.in_force(since)
         earliest_capture = history.capture_of(position)
         waits = self._unfinished_waits(since)
-        last_refusal = _last_refusal(waits)
+        refusals = [wait[LAST_PUT] for wait in waits if wait[WAIT_END] == WaitEnd.REFUSED]
         for wait in waits:
             link = self._link_of(wait)
             outage = history.outage(link, position, was_down=wait[CHANNEL_STATE] in DOWN)
-            # `lasted_until` is the time up to which the evidence shows that the outage lasted.
             has_new_proof = outage.lasted_until > since
-            if not has_new_proof and last_refusal is None:
-                continue
-            confirming_capture = history.last_confirmed(link, position)
-            # A refusal after that capture rests on evidence that may have been withdrawn.
-            has_later_refusal = (
-                last_refusal is not None and last_refusal >= history.times[confirming_capture]
-            )
-            if has_new_proof or has_later_refusal:
-                earliest_capture = min(earliest_capture, confirming_capture)
+            if has_new_proof or refusals:
+                confirming_capture = history.last_confirmed(link, position)
+                # A refusal after that capture rests on evidence that may have been withdrawn.
+                if has_new_proof or max(refusals) >= history.times[confirming_capture]:
+                    earliest_capture = min(earliest_capture, confirming_capture)
         return history.times[earliest_capture]
 
     def _start_of_count_row(self, time: int) -> int:
@@ -257,7 +240,8 @@ class EarlierWaits:
         """Return whether the snapshots after a time can give a stored wait another result."""
         # If the wait or its outage began or ended after `since`, that time came from the very
         # snapshots that may have changed.
-        if _latest_time(wait) > since:
+        times = (wait[name] or FIRST for name in (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL))
+        if max(times) > since:
             return True
         # A refused put changes only if the waits of the messages that fill its queue do.
         if wait[WAIT_END] == WaitEnd.REFUSED:
@@ -267,14 +251,15 @@ class EarlierWaits:
         link = self._link_of(wait)
         # The wait also changes if a later snapshot sends the messages, or reallocates them.
         was_down = wait[CHANNEL_STATE] in DOWN
-        later_positions = list(history.later(link, history.in_force(since), (c.QMGR, link.dest)))
-        if any(history.can_send(link, position, was_down=was_down) for position in later_positions):
+        position = history.in_force(since)
+        destination = (c.QMGR, link.dest)
+        if history.next_sending(link, position, destination, was_down=was_down) is not None:
             return True
         # Only a message that still waits, and that nothing ties to its route, can be reallocated.
         can_move = not wait[WAIT_END] and wait[STAY_REASON] in _ELIGIBLE
         return can_move and any(
-            moves_away(history, self._routes, link, request_of(wait), position)
-            for position in later_positions
+            moves_away(history, self._routes, link, request_of(wait), later)
+            for later in history.later(link, position, destination)
         )
 
     def _can_overflow(self, since: int) -> bool:
@@ -305,7 +290,7 @@ class EarlierWaits:
         """
         history = self._history
         waits = [wait for wait in self._unfinished_waits(since) if not wait[WAIT_END]]
-        endings = _read_endings(history.source, {wait[ENDING_ID] for wait in waits})
+        endings = read_endings(history.source, pa.array([wait[ENDING_ID] for wait in waits]))
         backlogs = []
         for wait in sorted(waits, key=_queued_at):
             worst_ending = endings[wait[ENDING_ID]][0]
@@ -365,8 +350,7 @@ class PeriodPaths:
         self.crossings = traffic.crossings
         self.captures = traffic.captures
         self.plan_ids = self._paths[c.PLAN_ID].unique().drop_null().to_pylist()
-        ending_ids = self._paths[ENDING_ID].unique().drop_null().to_pylist()
-        self.endings = _read_endings(history.source, ending_ids)
+        self.endings = read_endings(history.source, self._paths[ENDING_ID])
 
         # These three are empty until `touching` selects paths.
         self.touched = self._paths[:0]
@@ -409,7 +393,15 @@ class PeriodPaths:
             queues: the (queue manager, channel or transmission queue, position) of each place that
                 can be blocked or full.
         """
-        self.touched = self._touched_hops(queues)
+        holding_ids = [
+            ending_id
+            for ending_id, endings in self.endings.items()
+            if any(ending[DISPOSITION] in _HOLDING for ending in endings)
+        ]
+        paths = self._paths
+        holds = pc.is_in(paths[ENDING_ID], pa.array(holding_ids, pa.int64()))
+        is_at_obstacle = _is_at(self._history, paths, [*queues, *self._unsent])
+        self.touched = paths.filter(pc.or_(holds, is_at_obstacle))
         # Also select the other paths of the same first puts. Identical puts share a key, so their
         # hops can be told apart only if all of their paths are known.
         first_put_columns = [c.SNAPSHOT_ID, FIRST_PLAN_ID]
@@ -424,41 +416,11 @@ class PeriodPaths:
         for count in select_rows(self._traffic.counts, PATH_ID, path_ids).to_pylist():
             self._counts[count[PATH_ID]].append(count)
             self.messages[count[PATH_ID]] += count[WEIGHT]
-        return self._rows_by_path(path_ids)
 
-    def _touched_hops(self, queues: Collection[tuple[str, str, int]]) -> pa.Table:
-        """Return the hops that wait or block, or that use one of `queues` or a captured backlog.
-
-        `queues` has the (queue manager, channel or transmission queue, position) of each place that
-        can be blocked or full. `_unsent` has the same for the backlogs that a later capture shows.
-        """
-        paths = self._paths
-        holds = pc.is_in(paths[ENDING_ID], self._holding_ending_ids())
-        return paths.filter(pc.or_(holds, _is_at(self._history, paths, [*queues, *self._unsent])))
-
-    def _holding_ending_ids(self) -> pa.Array:
-        """Return the IDs of the endings with which a message or a copy waits or blocks."""
-        ids = [
-            ending_id
-            for ending_id, endings in self.endings.items()
-            if any(ending[DISPOSITION] in _HOLDING for ending in endings)
-        ]
-        return pa.array(ids, pa.int64())
-
-    def _rows_by_path(self, path_ids: list[int]) -> dict[int, list[Row]]:
-        """Return each path's rows by step. `paths` can have a row twice, which counts once."""
-        by_step: dict[int, dict[int, Row]] = defaultdict(dict)
-        for row in select_rows(self._paths, PATH_ID, path_ids).to_pylist():
-            by_step[row[PATH_ID]][row[STEP]] = row
-        rows = {
-            path: sorted(steps.values(), key=itemgetter(STEP)) for path, steps in by_step.items()
-        }
-
-        def snapshot_order(path: int) -> tuple[int, int]:
-            first_hop = rows[path][0]
-            return self._history.positions[first_hop[c.SNAPSHOT_ID]], path
-
-        return {path: rows[path] for path in sorted(rows, key=snapshot_order)}
+        rows = rows_by_path(select_rows(paths, PATH_ID, path_ids), PATH_ID)
+        positions = self._history.positions
+        in_order = sorted(rows, key=lambda path: (positions[rows[path][0][c.SNAPSHOT_ID]], path))
+        return {path: rows[path] for path in in_order}
 
     def traits(self, path: int) -> list[Traits]:
         """List the traits that the messages on a selected path can have.
@@ -532,14 +494,3 @@ def _is_at(
         for column in (c.CHANNEL, c.XMITQ)
     )
     return pc.or_(by_channel, by_xmitq)
-
-
-def _latest_time(wait: Row) -> int:
-    """Return the latest time at which a stored wait or its outage began or ended, or else FIRST."""
-    return max(wait[name] or FIRST for name in (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL))
-
-
-def _last_refusal(waits: Collection[Row]) -> int | None:
-    """Return the time of the last put that found its transmission queue full; None if none did."""
-    times: list[int] = [wait[LAST_PUT] for wait in waits if wait[WAIT_END] == WaitEnd.REFUSED]
-    return max(times, default=None)

@@ -308,7 +308,9 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
     # them.
     unchecked = _unchecked_times(lake, mark)
     has_work = outdated or unchecked
-    if not (has_work and _may_release(lake, exit_function)):
+    last_run = newest_run(lake) if has_work else None
+    # Released messages are routed again, which must happen under the rules that routed them first.
+    if not last_run or is_running(lake) or (last_run["exit_function"] or "") != exit_function:
         return NEVER
 
     if outdated.start == FIRST:  # The tables may be missing.
@@ -330,17 +332,6 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
     number = read_mark(lake, HELD_MARKS).number + 1
     write_mark(lake, HELD_MARKS, Mark(versions, NEVER, number, digests))
     return changed
-
-
-def _may_release(lake: Lake, exit_function: str) -> bool:
-    """Return whether the last run has finished, and had the same workload exit.
-
-    Released messages are routed again, which must happen under the rules that routed them first.
-    """
-    last_run = newest_run(lake)
-    if not last_run or is_running(lake):
-        return False
-    return (last_run["exit_function"] or "") == exit_function
 
 
 def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
@@ -763,23 +754,11 @@ def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
         for row in rows
         if row[HELD_PATH_ID] in stored_ids and row.get(NO_OTHER_ROUTE)
     }
-    _update_explanations(lake, explanations, stored)
-
-
-def _update_explanations(
-    lake: Lake, explanations: Mapping[tuple[int, int], str], stored: pa.Table
-) -> None:
-    """Store `no_other_route` by path and step, where it differs from the `stored` rows.
-
-    That column says in words why a waiting message took no other route. `stored` has the path's ID,
-    the step and that text.
-    """
-    wanted = {(path_id, step, text) for (path_id, step), text in explanations.items()}
-    changed = wanted - set(as_tuples(stored))
+    changed = {(*key, text) for key, text in explanations.items()} - set(as_tuples(stored))
     if changed:
         schema = f"{HELD_PATH_ID} bigint, {STEP} int, {NO_OTHER_ROUTE} string"
         updates = frame_from_rows(lake.spark, sorted(changed), schema)
-        lake.update(HELD_PATHS.name, updates, {HELD_PATH_ID: HELD_PATH_ID, STEP: STEP})
+        lake.update(table, updates, {HELD_PATH_ID: HELD_PATH_ID, STEP: STEP})
 
 
 def _count(
@@ -816,13 +795,15 @@ def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
     return whole_buckets(bucket for (bucket, _), messages in gained.items() if messages)
 
 
+def _rows_for(lake: Lake, table: Table, rows: DataFrame | None) -> DataFrame | pa.Table:
+    return (
+        lake.arrow_schema(table.name).empty_table() if rows is None else rows.select(*table.names)
+    )
+
+
 def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: TimeRanges) -> None:
     """Replace the `held_messages` of some put times, and their counts. None deletes them."""
-    if held is None:
-        messages = lake.arrow_schema(HELD_MESSAGES.name).empty_table()
-    else:
-        messages = held.select(*HELD_MESSAGES.names)
-    lake.replace_times(HELD_MESSAGES.name, messages, times)
+    lake.replace_times(HELD_MESSAGES.name, _rows_for(lake, HELD_MESSAGES, held), times)
     # A count's put_time is the start of its bucket, which `times` can cut. So its first put
     # decides.
     lake.replace_times(HELD_COUNTS.name, counts, times, FIRST_PUT)
@@ -851,9 +832,7 @@ def _has_results(lake: Lake, times: TimeRanges) -> bool:
 
 def _replace_results(lake: Lake, results: DataFrame | None, times: TimeRanges) -> None:
     """Replace the `recorded_results` of some put times, and their counts. None deletes them."""
-    rows = lake.arrow_schema(RECORDED_RESULTS.name).empty_table()
-    if results is not None:
-        rows = results.select(*RECORDED_RESULTS.names)
+    rows = _rows_for(lake, RECORDED_RESULTS, results)
     counts = _count(lake, results, RECORDED_COUNTS, count_evidence)
     # A count's put_time is the start of its bucket, which `times` can cut. So its first put
     # decides.

@@ -7,6 +7,7 @@ publication. An *outcome* is the row of `outcomes` that a message gets on one ro
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
+from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
 import numpy as np
@@ -29,7 +30,7 @@ from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.results.answers import AnswerCodes, decode_dictionaries
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import without_timelines
 from clwl_spark.snapshots.private_source import run_privately
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
@@ -244,8 +245,9 @@ class RouteCatalog:
     def _with_likely_later_hops(self, requests: Sequence[Request]) -> list[Request]:
         """Add the puts that probably follow these. Planning them now saves a pass for each hop."""
         extended = list(requests)
-        for snapshot_id in sorted({request.snapshot_id for request in requests}):
-            in_snapshot = [request for request in extended if request.snapshot_id == snapshot_id]
+        for snapshot_id, in_snapshot in sorted(
+            group_by(requests, attrgetter("snapshot_id")).items()
+        ):
             network = self._history.paths_of(snapshot_id).network
             extended += with_later_hops(network, in_snapshot)
         return extended
@@ -269,49 +271,25 @@ def ineligible_reason(
         is_copy: the message is a publication's copy for one queue manager.
     """
     plan = planned.plan
+    names_qmgr = plan[c.KIND] == PlanKind.QMGR and plan[c.OBJECT_QMGR]
     if bind in (None, Bind.AS_Q_DEF):
-        bind = _default_bind(plan, is_forwarded=is_forwarded)
+        # A message that only passes through to another queue manager is not bound here.
+        is_in_transit = is_forwarded and names_qmgr and plan[c.OBJECT_QMGR] != plan[c.QMGR]
+        bind = Bind.NOT_FIXED if is_in_transit else BIND_OF.get(plan[c.BIND_DEFAULT])
+    # The name can be an alias that several queue managers advertise. They count if they remain
+    # after the rules up to the workload exit, whatever the status of their channels.
+    rules = rule_numbers_in_order(semantics.algorithm)
+    early = rules[: rules.index(EXIT) + 1]
+    hosts = {row[c.DEST_QMGR] for row in planned.candidates if row[c.ELIMINATED_BY] not in early}
     can_bind = plan[c.KIND] != PlanKind.TOPIC
     # The first reason that applies is returned.
     reasons = {
         IneligibleReason.BIND_ON_OPEN: can_bind and bind == Bind.ON_OPEN,
         IneligibleReason.LOGICAL_GROUP: can_bind and bind == Bind.ON_GROUP and logical_order,
-        IneligibleReason.NAMED_QMGR: _is_tied_to_qmgr(planned, semantics) or is_copy,
+        IneligibleReason.NAMED_QMGR: (names_qmgr and len(hosts) == 1) or is_copy,
         IneligibleReason.SYSTEM_MESSAGE: plan[c.OBJECT_NAME].startswith("SYSTEM."),
     }
     return next((reason for reason, applies in reasons.items() if applies), None)
-
-
-def _names_qmgr(plan: Row) -> bool:
-    """Return whether a put names a queue manager, and so chooses only among the routes to that."""
-    return bool(plan[c.KIND] == PlanKind.QMGR and plan[c.OBJECT_QMGR])
-
-
-def _default_bind(plan: Row, *, is_forwarded: bool) -> str | None:
-    """Return the bind option that AS_Q_DEF stands for. `is_forwarded`: a channel makes the put."""
-    # A message that only passes through to another queue manager is not bound here.
-    is_in_transit = is_forwarded and _names_qmgr(plan) and plan[c.OBJECT_QMGR] != plan[c.QMGR]
-    return Bind.NOT_FIXED if is_in_transit else BIND_OF.get(plan[c.BIND_DEFAULT])
-
-
-def _is_tied_to_qmgr(planned: PutPlan, semantics: Semantics) -> bool:
-    """Return whether a put's ObjectQMgrName leaves its message no other queue manager to go to."""
-    # The name can be an alias that several queue managers advertise.
-    return _names_qmgr(planned.plan) and len(_possible_hosts(planned, semantics)) == 1
-
-
-def _possible_hosts(planned: PutPlan, semantics: Semantics) -> set[str]:
-    """Return the queue managers that remain after the rules up to the workload exit.
-
-    The later rules, such as those on channel status, are ignored.
-    """
-    rules = rule_numbers_in_order(semantics.algorithm)
-    early_rules = rules[: rules.index(EXIT) + 1]
-    return {
-        candidate[c.DEST_QMGR]
-        for candidate in planned.candidates
-        if candidate[c.ELIMINATED_BY] not in early_rules
-    }
 
 
 def moves_away(

@@ -6,8 +6,10 @@ A held path has a row for each hop and for each wait. *Cells* are some of a row'
 snapshot at each position.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -17,8 +19,11 @@ from clwl_spark.lakehouse.counts.dispositions import stored_ending
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.links.hops import ending_rows
 from clwl_spark.routing.links.legs import LegEnding
+from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.planning.plan_ids import spark_hash
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import HOP_ENDINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     CHANNEL_STATE,
@@ -54,6 +59,7 @@ from clwl_spark.tables.hops import (
     FINAL,
     FIRST_PLAN_ID,
     HOP,
+    ORDINAL,
     SUBSCRIPTION,
 )
 from clwl_spark.tables.waiting import IneligibleReason
@@ -129,6 +135,21 @@ def with_endings(row: Row, endings: Sequence[Row]) -> Row:
     return row | final_cells | {ENDING_ID: first.get(ENDING_ID), ENDINGS: ranked}
 
 
+def ending_row(ending: Ending, copy: Row | None = None) -> Row:
+    """Convert an ending to a row of `hop_endings`.
+
+    With `copy`, the row is for the same subscription and number of copies as that row.
+    """
+    leg_ending = LegEnding(ending, copy[COPIES], copy[SUBSCRIPTION]) if copy else LegEnding(ending)
+    return ending_rows([leg_ending])[0]
+
+
+def read_endings(source: TableSource, ids: pa.Array | pa.ChunkedArray) -> dict[int, list[Row]]:
+    """Read the rows of `hop_endings` by ID, the worst first. An unknown or null ID has none."""
+    rows = source.in_memory(HOP_ENDINGS.name, ENDING_ID, ids.drop_null().unique().to_pylist())
+    return defaultdict(list, group_by(rows.sort_by(ORDINAL).to_pylist(), itemgetter(ENDING_ID)))
+
+
 def wait_cause(ending: Row) -> Row:
     """Return the cells that name the cause of a wait."""
     return {
@@ -140,11 +161,10 @@ def wait_cause(ending: Row) -> Row:
 
 def has_failure(endings: Sequence[Row]) -> bool:
     """Return whether a message, or one of its copies, suffers harm other than a wait."""
-    for ending in endings:
-        is_final = not is_doubt(ending) and ending[DISPOSITION] != Disposition.WAITING
-        if is_final and stored_ending(ending).is_harm:
-            return True
-    return False
+    return any(
+        not is_doubt(row) and row[DISPOSITION] != Disposition.WAITING and stored_ending(row).is_harm
+        for row in endings
+    )
 
 
 def path_rows(
@@ -155,22 +175,14 @@ def path_rows(
     `first` is its first hop as it was routed at the put.
     """
     described = [(event, row) for event in events for row in _event_rows(plan, event, causes)]
-    failing_waits = _waits_before_failure(described)
+    # `after` is the event that ended the message's previous wait.
+    failing_waits = {
+        event.after
+        for event, row in described
+        if event.action == Action.PASSES and row[PART] != Part.WAIT and has_failure(row[ENDINGS])
+    }
     rows = [row | {FAILS_NEXT: True} if event in failing_waits else row for event, row in described]
     return numbered_rows(rows, first)
-
-
-def _waits_before_failure(described: Sequence[tuple[Event, Row]]) -> set[Event | None]:
-    """Return the waits after which a message fails, without another wait in between.
-
-    `described` has each of its rows, with the event that it describes.
-    """
-    waits = set()
-    for event, row in described:
-        is_passing_hop = event.action == Action.PASSES and row[PART] != Part.WAIT
-        if is_passing_hop and has_failure(row[ENDINGS]):
-            waits.add(event.after)  # This event ended the message's previous wait.
-    return waits
 
 
 def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
@@ -185,6 +197,12 @@ def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
     texts = [[str(row.get(name)) for name in _HASHED] for row in rows]
     path_id = spark_hash([repr(texts)])
     return [row | {HELD_PATH_ID: path_id, STEP: step} for step, row in enumerate(rows, 1)]
+
+
+def rows_by_path(rows: pa.Table, key: str) -> dict[int, list[Row]]:
+    """Group rows of `paths` or `held_paths` by the ID in `key`, in order and without repeats."""
+    distinct = {(row[key], row[STEP]): row for row in rows.sort_by(STEP).to_pylist()}
+    return group_by(distinct.values(), itemgetter(key))
 
 
 def in_microseconds(rows: pa.Table) -> pa.Table:
@@ -208,10 +226,15 @@ def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Itera
     elif event.action == Action.PASSES:
         yield with_endings(row, step.endings)
     elif event.action == Action.OVERFLOWS and step.overflow:
-        # The queue is full. A second row names the outage that has filled it.
         refused = ending_alike(row, step, step.overflow.ending)
         yield refused
-        yield _refused_wait(refused, step, causes[event.cause])
+        # A second row names the outage that has filled the queue. It has the form of a wait,
+        # although the message never got onto the queue.
+        outage = causes[event.cause]
+        cells = {name: outage.get(name) for name in OUTAGE_CELLS}
+        if step.wait:
+            cells[NO_OTHER_ROUTE] = step.wait.cells.get(NO_OTHER_ROUTE)
+        yield refused | cells | wait_cause(outage) | _wait_cells(WaitEnd.REFUSED, fails=True)
     else:
         yield from _wait_rows(plan, event, row, causes[event.cause])
 
@@ -242,18 +265,6 @@ def _delay_cells(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Row:
     }
 
 
-def _refused_wait(refused: Row, step: Step, outage: Row) -> Row:
-    """Return the row that attributes a put's refusal to the outage that filled its queue.
-
-    `refused` is the put's own row, and `outage` is the ending of the messages that fill the queue.
-    The row has the form of a wait, although the message never got onto the queue.
-    """
-    cells = {name: outage.get(name) for name in OUTAGE_CELLS}
-    if step.wait:
-        cells[NO_OTHER_ROUTE] = step.wait.cells.get(NO_OTHER_ROUTE)
-    return refused | cells | wait_cause(outage) | _wait_cells(WaitEnd.REFUSED, fails=True)
-
-
 def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterator[Row]:
     """Yield the row of a wait. If the message stays, its hop comes first.
 
@@ -264,7 +275,13 @@ def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterato
     cells = step.wait.cells if step.wait else {}
     # Another message blocks the channel, and this one only waits behind it.
     if cause[DISPOSITION] == Disposition.BLOCKING and not blocks:
-        cause = _waiting_behind(cause, row)
+        cause = cause | {
+            DISPOSITION: Disposition.WAITING.value,
+            "final_qmgr": row[AT_QMGR],
+            "final_queue": row[c.XMITQ],
+            "final_reason": 0,
+            "detail": f"a message blocks channel {cause[c.CHANNEL]}: {cause['detail']}",
+        }
         # A block is not an outage that a snapshot shows, so it has no such times.
         cells = cells | {DOWN_SINCE: None, DOWN_UNTIL: None}
     waiting = ending_alike(row, step, cause)
@@ -279,17 +296,6 @@ def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterato
         cells[STAY_REASON] = IneligibleReason.IN_DOUBT.value
     left_at = plan.times[event.left] if end else None
     yield waiting | cells | wait_cause(cause) | {LEFT_AT: left_at}
-
-
-def _waiting_behind(block: Row, hop: Row) -> Row:
-    """Turn the ending of a message that blocks a channel into that of a message behind it."""
-    return block | {
-        DISPOSITION: Disposition.WAITING.value,
-        "final_qmgr": hop[AT_QMGR],
-        "final_queue": hop[c.XMITQ],
-        "final_reason": 0,
-        "detail": f"a message blocks channel {block[c.CHANNEL]}: {block['detail']}",
-    }
 
 
 def _wait_cells(end: WaitEnd | None, *, fails: bool) -> Row:

@@ -558,18 +558,12 @@ class Simulation:
         reason = self._reasons.items[self._state.value((_REASON, largest))]
         # The extended cause is built only once for each reason.
         if reason not in self._cause_numbers:
-            self._cause_numbers[reason] = self._cause_with_outage(*reason)
+            cause, step_number = reason
+            # A backlog from before the period has no step, but its ending has these cells already.
+            wait = None if step_number is None else self._steps[step_number].wait
+            cells = wait.cells if wait else {}
+            self._cause_numbers[reason] = self._cause_number(self.causes[cause] | cells)
         return self._cause_numbers[reason]
-
-    def _cause_with_outage(self, cause: int, step_number: int | None) -> int:
-        """Add a cause that also names the outage behind it, and return its index in `causes`.
-
-        It is the ending `cause`, plus the channel and outage times of the wait at a step.
-        `step_number` is None for a backlog from before the period, whose ending has those already.
-        """
-        wait = None if step_number is None else self._steps[step_number].wait
-        outage_cells = wait.cells if wait else {}
-        return self._cause_number(self.causes[cause] | outage_cells)
 
     def _release(self, position: int) -> None:
         """Send, reallocate and limit the backlogs that the snapshot at a position affects."""
@@ -637,11 +631,12 @@ class Simulation:
                     self._state.extend(link, part[~leaves])
                     self._state.add((_SIZE, link), -int(leaves.sum()))
             leaving = (oldest[part] for part in chunks(0, excess))
-            self._state.for_each(leaving, lambda rank: self._depart(int(wait_by_rank[rank])))
 
-    def _depart(self, wait: int) -> None:
-        """Send the message, because a captured depth has no room for it."""
-        self._send(wait, self._exits(wait).departs[self._position])
+            def depart(rank: int) -> None:
+                wait = int(wait_by_rank[rank])
+                self._send(wait, self._exits(wait).departs[self._position])
+
+            self._state.for_each(leaving, depart)
 
     def _exits(self, wait: int) -> Wait:
         """Return the planned ways in which a waiting message can leave its queue."""
@@ -718,17 +713,12 @@ class Simulation:
         if not self._state.reaches([_PLACE], move.in_doubt):
             return None
         step_number = self._choose(move.choice)
-        old_step = self._steps[self._waits.items[wait].step]
-        return step_number if self._can_reallocate(self._steps[step_number], old_step) else None
-
-    def _can_reallocate(self, new: Step, old: Step) -> bool:
-        """Return whether a message can be reallocated from an old step to a new one (P62).
-
-        The new put must not fail. Its transmission queue must have room, unless the message is on
-        that queue already.
-        """
-        is_same_queue = new.row[c.XMITQ] == old.row[c.XMITQ]
-        return not new.is_refused and (is_same_queue or not self._is_full(new, self._now))
+        new = self._steps[step_number]
+        # The new put must not fail. Its transmission queue must have room, unless the message is on
+        # that queue already (P62).
+        is_same_queue = new.row[c.XMITQ] == self._steps[self._waits.items[wait].step].row[c.XMITQ]
+        can_move = not new.is_refused and (is_same_queue or not self._is_full(new, self._now))
+        return step_number if can_move else None
 
     def _note_remaining(self, link: Link) -> None:
         """Add the last events of each message that still waits for a link at the end."""

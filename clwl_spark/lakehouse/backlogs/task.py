@@ -184,9 +184,7 @@ def _read_blocks(
         (block,) = file.read(extents[number])[0].to_pylist()
         part = slices[number] = slice(start, start + block[_SIZE])
         own_kinds = [
-            kinds(
-                MessageKind(path, tuple(_steps_of_kind(plan, path, Traits(*traits))), time, record)
-            )
+            kinds(MessageKind(path, _first_steps(plan, path, Traits(*traits)), time, record))
             for path, time, record, *traits in as_tuples(from_ipc(block[_KINDS]))
         ]
         own_codes, draws[part], groups[part] = (x.to_numpy() for x in from_ipc(block[_NUMBERS]))
@@ -195,24 +193,15 @@ def _read_blocks(
     return Messages(kinds, codes, draws, groups), slices
 
 
-def _steps_of_kind(plan: ReleasePlan, path: int, traits: Traits) -> Sequence[int]:
-    """Return the steps of the first hop for a path's messages with some traits."""
-    planned = _starts_by_traits(plan, path)
+def _first_steps(plan: ReleasePlan, path: int, traits: Traits) -> tuple[int, ...]:
+    # To match `_kinds`, each length is replaced by the number of limits that it exceeds.
+    planned = {
+        known._replace(length=bisect_left(plan.limits, known.length or 0)): steps
+        for known, steps in plan.starts[path].items()
+    }
     # If a row of `messages` was deleted after it was counted, its options are lost, and its traits
     # may match none that were planned. It then takes the steps of any other traits.
-    any_steps = next(iter(planned.values()))
-    return planned.get(traits) or any_steps
-
-
-def _starts_by_traits(plan: ReleasePlan, path: int) -> dict[Traits, Sequence[int]]:
-    """Return the steps of a path's first hop, by the traits of its messages.
-
-    To match `_kinds`, each length is replaced by the number of limits that it exceeds.
-    """
-    return {
-        traits._replace(length=bisect_left(plan.limits, traits.length or 0)): steps
-        for traits, steps in plan.starts[path].items()
-    }
+    return tuple(planned.get(traits) or next(iter(planned.values())))
 
 
 def _kinds(messages: pa.Table, limits: Sequence[int], times: Sequence[int]) -> pa.Table:

@@ -137,13 +137,6 @@ class Replay:
         return checkpoint(self.query)
 
 
-class _Numbering(NamedTuple):
-    """Whether the puts are numbered without gaps, and also follow the starting state directly."""
-
-    is_gapless: bool
-    continues: bool
-
-
 class _PutSeqRange(NamedTuple):
     """The `put_seq` values of one counter, and the `previous` one that the state has seen."""
 
@@ -378,18 +371,15 @@ class Batch:
         return [name for name in columns if name not in ignored]
 
     def as_routed(self) -> "Batch":
-        """Return the batch with the hop limit and the rules that reproduce its rows, if any do."""
-        if self.alternatives and self.other_choices:
-            for alternative in self.alternatives:
-                if not alternative.other_choices:
-                    return alternative
-        return self
+        """Return the batch with the hop limit that reproduces its rows, if any does."""
+        other = self.alternative
+        return other if other and self.other_choices and not other.other_choices else self
 
     @cached_property
-    def alternatives(self) -> list["Batch"]:
-        """This batch with other settings that may have been used, which its rows do not record."""
+    def alternative(self) -> "Batch | None":
+        """This batch with another hop limit that may have been used, which no row records."""
         if not self.has_hops:
-            return []
+            return None
         (walk,) = self.replay.walks
         local_legs_that_continue = walk.legs.filter(pc.field(c.IS_LOCAL) & pc.field(ENDS).is_null())
         has_topic_host = local_legs_that_continue.num_rows > 0
@@ -397,8 +387,8 @@ class Batch:
         # At the hop limit, a topic host's own publication ends without being marked as cut off.
         last_hop = self.facts.last_hop or 0
         if has_topic_host and not self.hops and 0 < last_hop < self._hop_limit:
-            return [replace(self, hops=last_hop)]
-        return []
+            return replace(self, hops=last_hop)
+        return None
 
     # What is known about the messages before and between these.
 
@@ -407,22 +397,27 @@ class Batch:
         """Whether messages may have been routed before these."""
         if self._earlier_keys is not None and not self._earlier_keys.isEmpty():
             return True
-        is_first = self.is_determined or self._numbering.continues
+        is_first = self.is_determined or self._continues
         return isinstance(self.state, DataFrame) or self.is_partial or not is_first
 
     @cached_property
     def is_determined(self) -> bool:
         """Whether all the messages and the starting state are known."""
         if not self._is_state_unknown:
-            return self.given is not None or (not self.is_partial and self._numbering.continues)
+            return self.given is not None or (not self.is_partial and self._continues)
         if self.given is None or self.router.options.message_exit or self.facts.rows_from_lake:
             return False
         # The state was empty if the puts are numbered from the start, with no earlier forwards.
-        return self._numbering.continues and not (self.has_hops and self._had_earlier_arrivals())
+        return self._continues and not (self.has_hops and self._had_earlier_arrivals())
+
+    @property
+    def _continues(self) -> bool:
+        """Whether the puts are numbered without gaps, and follow the starting state directly."""
+        return any(all(counter.continues for counter in scheme) for scheme in self._numberings)
 
     @cached_property
-    def _numbering(self) -> _Numbering:
-        """Whether `put_seq` has no gaps. It can count each sender's puts, or those of all."""
+    def _numberings(self) -> list[list[_PutSeqRange]]:
+        """The schemes without a gap in `put_seq`. It counts each sender's puts, or all puts."""
         puts = self._input.messages.where(F.col(c.PUT_SEQ).isNotNull())
         aggregates = (F.min(c.PUT_SEQ), F.max(c.PUT_SEQ), F.count_distinct(c.PUT_SEQ), F.count("*"))
         previous_by_sender = _highest_put_seqs(self._start_state)
@@ -439,10 +434,8 @@ class Batch:
 
         # A late put shows that an earlier batch had higher numbers.
         if self.facts.has_late_rows and self._is_state_unknown:
-            return _Numbering(is_gapless=False, continues=False)
-        gapless = [scheme for scheme in schemes if all(counter.is_gapless for counter in scheme)]
-        continues = any(all(counter.continues for counter in scheme) for scheme in gapless)
-        return _Numbering(bool(gapless), continues)
+            return []
+        return [scheme for scheme in schemes if all(counter.is_gapless for counter in scheme)]
 
     def _had_earlier_arrivals(self) -> bool:
         """Return whether `at_seq` has counted more forwarded puts than this batch has."""
@@ -458,7 +451,7 @@ class Batch:
         lacks_hops = self.facts.rows_from_lake and not self.router.snapshots.is_complete
         if self.is_partial or self.router.options.message_exit or lacks_hops:
             return False
-        return self.is_determined or (not self.has_hops and self._numbering.is_gapless)
+        return self.is_determined or (not self.has_hops and bool(self._numberings))
 
     @property
     def _knows_bindings(self) -> bool:
@@ -500,11 +493,6 @@ class Batch:
             # It is not needed if the choices are checked, which proves more than its bounds do.
             reasons[_SHARES_GATE] = reasons.get(CHOICES_GATE, "")
         return reasons
-
-    def notes(self) -> Iterator[str]:
-        """Yield what the gates that did run could not cover."""
-        if not self.facts.rows:
-            yield "There are no outcomes to check."
 
     # The batch as the tables of a lake.
 

@@ -181,11 +181,11 @@ class BatchComparison:
             list_outcomes = partial(_possible_outcomes, batch.replanned.requests)
             return frame_from_arrow(spark, batch.router.privately(list_outcomes))
 
-        # A slice can have rows of several batches, and so of several releases.
-        variants = [batch, *batch.alternatives] if batch.other_choices else [batch]
-        legs = pa.concat_tables(
-            decode_dictionaries(walk.legs) for variant in variants for walk in variant.replay.walks
-        )
+        # A slice can have rows of several batches, and so of several hop limits.
+        walks = batch.replay.walks
+        if batch.other_choices and batch.alternative:
+            walks = walks + batch.alternative.replay.walks
+        legs = pa.concat_tables(decode_dictionaries(walk.legs) for walk in walks)
         return frame_from_arrow(spark, legs).withColumn(AT_QMGR, F.col(c.QMGR))
 
     @cached_property

@@ -100,7 +100,10 @@ def counts_by_plan(routed: RoutedCounts, window: TimeWindow) -> pd.DataFrame:
     routes = pd.concat([taken, plan_routes.assign(outcomes=0, xmitq="")])  # with the unused ones
 
     by_plan = by_plan.merge(_route_flags_by_plan(routes), on=[c.QMGR, c.PLAN_ID])
-    by_plan = by_plan.merge(_opens_in_window(routed.opens, window), on=c.PLAN_ID, how="left")
+    opens = routed.opens
+    opens = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
+    sizes = opens.groupby(c.PLAN_ID, as_index=False).agg({"squares": "sum", "largest": "max"})
+    by_plan = by_plan.merge(sizes, on=c.PLAN_ID, how="left")
     by_plan = by_plan.fillna({"squares": 0, "largest": 1})
     resets = routed.resets[window.has(routed.resets["at"])]
     by_plan["was_reset"] = by_plan[c.QMGR].isin(resets[c.QMGR]).astype(int)
@@ -133,17 +136,6 @@ def _route_flags_by_plan(routes: pd.DataFrame) -> pd.DataFrame:
     # A plan with only local routes has no value for `shared`, which becomes 0.
     flags = pd.concat([has_several, is_shared], axis=1).reset_index()
     return flags.assign(shared=flags["shared"].eq(other=True).astype(int))
-
-
-def _opens_in_window(opens: pd.DataFrame, window: TimeWindow) -> pd.DataFrame:
-    """Return, per kind of put, how many messages its bound MQOPENs put in a time window.
-
-    The sum of `squares` and the `largest` size are used to estimate the variance of message counts.
-    """
-    within = opens[(opens.first_at < window.end) & (opens.last_at >= window.start)]
-    return within.groupby(c.PLAN_ID, as_index=False).agg(
-        squares=("squares", "sum"), largest=("largest", "max")
-    )
 
 
 FALSE_ALARM_RATE: Final = 0.01
@@ -201,7 +193,10 @@ def _compare_window(
     """Compare MQ's message counts for one time window with predictions, and explain deviations."""
     plans = counts_by_plan(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
-    table = counts.merge(_expected_by_object(plans), on=_OBJECT, how="left")
+    sums = dict.fromkeys(("outcomes", "tried", "spread", "open_spread"), "sum")
+    maxima = dict.fromkeys(("largest", "channels", "shared", "was_reset"), "max")
+    expected = plans.groupby(_OBJECT, as_index=False).agg(sums | maxima)
+    table = counts.merge(expected.rename(columns={"outcomes": "expected"}), on=_OBJECT, how="left")
 
     # `edge` counts the messages that MQ may have counted in the adjacent window.
     near_edge = attributed_counts(routed.taken[window.near(routed.taken["at"], EDGE_MICROS)])
@@ -246,20 +241,6 @@ def _with_corrections(
         sums = attributed_counts(rows[applies]).groupby(_OBJECT).outcomes.sum().rename(name)
         table = table.merge(sums.reset_index(), on=_OBJECT, how="left")
     return table.assign(held=(-table.held).clip(lower=0), released=table.released.clip(lower=0))
-
-
-def _expected_by_object(plans: pd.DataFrame) -> pd.DataFrame:
-    """Sum the predicted message counts and their variances for each queue and channel."""
-    return plans.groupby(_OBJECT, as_index=False).agg(
-        expected=("outcomes", "sum"),
-        tried=("tried", "sum"),
-        spread=("spread", "sum"),
-        open_spread=("open_spread", "sum"),
-        largest=("largest", "max"),
-        channels=("channels", "max"),
-        shared=("shared", "max"),
-        was_reset=("was_reset", "max"),
-    )
 
 
 def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Series:

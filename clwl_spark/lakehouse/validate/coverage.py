@@ -1,10 +1,11 @@
 """Find the user's gates that passed only because they had nothing to check."""
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
-from functools import cached_property
+from functools import cached_property, reduce
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -108,7 +109,7 @@ class _Effect(IntEnum):
     """The validation fails, because the gate or the job needs a correction."""
 
 
-class _Gap(NamedTuple):
+class _BlindSpot(NamedTuple):
     """A reason why a gate could not have failed."""
 
     effect: _Effect
@@ -138,32 +139,32 @@ class Coverage:
         for gate in gates.user_gates:
             if gate.id not in passed or not gate.words.strict:
                 continue
-            worst = max(self._gaps(gate), key=lambda gap: gap.effect, default=None)
+            worst = max(self._blind_spots(gate), key=attrgetter("effect"), default=None)
             if worst is not None:
-                report = _with_gap(report, gate, worst)
+                report = _with_blind_spot(report, gate, worst)
         return report
 
-    def _gaps(self, gate: Gate) -> Iterator[_Gap]:
+    def _blind_spots(self, gate: Gate) -> Iterator[_BlindSpot]:
         """Yield each reason why a gate could not have failed."""
         frames = self._frames_read_by(gate)
         if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
-            yield _Gap(_Effect.ERROR, self.paths.missing)
+            yield _BlindSpot(_Effect.ERROR, self.paths.missing)
         if _needs_later_hops(gate) and self._not_followed:
             why = (
                 f"{self._not_followed:,} messages were not followed to the end of their paths. "
                 f"Use `clwl route --hops {DAILY_HOPS}`, or pass all rows of "
                 f"cw.route(..., hops={DAILY_HOPS})"
             )
-            yield _Gap(_Effect.ERROR, why)
+            yield _BlindSpot(_Effect.ERROR, why)
         if isinstance(gate, SqlRule) and columns_used(gate) is None:
             why = "its names were not checked, because clwl cannot parse its SQL"
-            yield _Gap(_Effect.NOTE, why)
+            yield _BlindSpot(_Effect.NOTE, why)
         for comparison in comparisons(gate):
             yield from self._unmatched_names(gate, comparison, frames)
             yield from _misspelled_keywords(gate, comparison, frames)
         yield from self._missing_rows(gate, frames)
 
-    def _missing_rows(self, gate: Gate, frames: Mapping[str, DataFrame]) -> Iterator[_Gap]:
+    def _missing_rows(self, gate: Gate, frames: Mapping[str, DataFrame]) -> Iterator[_BlindSpot]:
         """Yield a reason for each table in which a gate had nothing to look at."""
         if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
             return  # A count of no rows is a valid result.
@@ -182,15 +183,15 @@ class Coverage:
             conditions = [F.col(column).isin(*values) for column, values in selected.items()]
             if not _has_row(frame, *conditions):
                 effect = _Effect.SKIP if is_traffic and len(frames) == 1 else _Effect.NOTE
-                yield _Gap(effect, _no_rows_text(table, selected))
+                yield _BlindSpot(effect, _no_rows_text(table, selected))
             elif isinstance(gate, Expectation) and self.selects_no_rows(gate):
-                yield _Gap(_Effect.SKIP, "its row condition selects no rows")
+                yield _BlindSpot(_Effect.SKIP, "its row condition selects no rows")
             elif isinstance(gate, Expectation):
-                yield from _aggregate_gaps(gate, frame)
+                yield from _blind_aggregates(gate, frame)
 
     def _unmatched_names(
         self, gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
-    ) -> Iterator[_Gap]:
+    ) -> Iterator[_BlindSpot]:
         """Yield the names in a comparison that its column cannot have."""
         column = comparison.column
         defined = self._defined_values(column)
@@ -209,7 +210,8 @@ class Coverage:
             is_defined = is_system_object or _matches_any(comparison, value, defined)
             if is_defined and not is_first_hop:
                 continue
-            matches = _as_condition(comparison, value)
+            cell = _FOLDS.get(comparison.fold, F.col)(column)
+            matches = cell.like(value) if comparison.is_pattern else cell == value
             if any(_has_row(frame, matches) for frame in with_column.values()):
                 continue
 
@@ -221,13 +223,13 @@ class Coverage:
                     f"there is no {column} {value!r} ({hint}). "
                     "Correct the name, or set `strict: false` in the gate"
                 )
-                yield _Gap(effect, why)
+                yield _BlindSpot(effect, why)
             elif _has_row(self.read(HOPS.name), matches):
                 why = (
                     f"{column} is the first hop, and messages reach {value} only later. Use "
                     "final_qmgr of the view puts"
                 )
-                yield _Gap(_Effect.ERROR, why)
+                yield _BlindSpot(_Effect.ERROR, why)
 
     def _forbids_objects(self, gate: Gate) -> bool:
         """Return whether a gate only demands that the configuration has no object of some names.
@@ -263,8 +265,7 @@ class Coverage:
                 rows = self.source.read_or_empty(table, c.SNAPSHOT_ID, [self.snapshot_id])
             else:
                 rows = self.read(table)
-            distinct = rows.select(column).distinct().collect()
-            self._values_by_column[table_and_column] = {value for (value,) in distinct if value}
+            self._values_by_column[table_and_column] = _distinct_values(rows, column)
         return self._values_by_column[table_and_column]
 
     @cached_property
@@ -275,19 +276,19 @@ class Coverage:
             return views.query(sql).collect()[0][0] or 0
 
 
-def _with_gap(report: ValidationReport, gate: Gate, gap: _Gap) -> ValidationReport:
+def _with_blind_spot(report: ValidationReport, gate: Gate, spot: _BlindSpot) -> ValidationReport:
     """Add a note on a gate that passed, or report it as broken or as not evaluated."""
-    if gap.effect == _Effect.NOTE:
-        return replace(report, notes=(*report.notes, f"{gate.id} passed, but {gap.why}"))
-    if gap.effect == _Effect.ERROR and gate.severity == Severity.ERROR:
+    if spot.effect == _Effect.NOTE:
+        return replace(report, notes=(*report.notes, f"{gate.id} passed, but {spot.why}"))
+    if spot.effect == _Effect.ERROR and gate.severity == Severity.ERROR:
         # The gate found nothing wrong with the snapshot, so that can still be used.
-        broken = GateFinding(0, error=gap.why)
+        broken = GateFinding(0, error=spot.why)
         results = tuple(
             replace(result, found=broken, quarantine=False) if result.gate == gate.id else result
             for result in report.results
         )
         return replace(report, results=results)
-    return report.without(gate.id, gap.why)
+    return report.without(gate.id, spot.why)
 
 
 def _no_rows_text(table: str, selected: Mapping[str, Sequence[str]]) -> str:
@@ -298,22 +299,9 @@ def _no_rows_text(table: str, selected: Mapping[str, Sequence[str]]) -> str:
     return f"{table} has no rows with {' and '.join(conditions)}"
 
 
-def _as_condition(comparison: "Comparison", value: str) -> Column:
-    """Return the Spark condition that compares the column with one of the values."""
-    read_column = _FOLDS.get(comparison.fold, F.col)
-    column = read_column(comparison.column)
-    return column.like(value) if comparison.is_pattern else column == value
-
-
-def _as_regex(comparison: "Comparison", value: str) -> str:
-    """Translate one of a comparison's names or LIKE patterns to a regular expression."""
-    escaped = re.escape(value)
-    return escaped.replace("%", ".*").replace("_", ".") if comparison.is_pattern else escaped
-
-
 def _misspelled_keywords(
     gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
-) -> Iterator[_Gap]:
+) -> Iterator[_BlindSpot]:
     """Yield the values in a comparison that its column never has, such as progress 'FAILED'."""
     column = comparison.column
     with_column = {table: frame for table, frame in frames.items() if column in frame.columns}
@@ -325,7 +313,7 @@ def _misspelled_keywords(
     for value in comparison.values:
         if not value or _matches_any(comparison, value, keywords):
             continue
-        present = _distinct_values(with_column.values(), column)
+        present = set().union(*(_distinct_values(frame, column) for frame in with_column.values()))
         if _matches_any(comparison, value, present):
             continue
         similarity = _SIMILARITY_TO_LISTED if keywords else _SIMILARITY_TO_UNLISTED
@@ -341,34 +329,33 @@ def _misspelled_keywords(
         named = {name for other in comparisons(gate) for name in other.values}
         is_error = intended not in named and not comparison.is_negated
         why = f"{column} is never {value!r} ({hint}). Correct the value, or set `strict: false`"
-        yield _Gap(_Effect.ERROR if is_error else _Effect.NOTE, why)
+        yield _BlindSpot(_Effect.ERROR if is_error else _Effect.NOTE, why)
 
 
-def _distinct_values(frames: Iterable[DataFrame], column: str) -> set[str]:
-    """Collect the values, other than blanks, that a column has in some tables."""
-    values = set()
-    for frame in frames:
-        rows = frame.select(column).distinct().collect()
-        values |= {str(value) for (value,) in rows if value}
-    return values
+def _distinct_values(frame: DataFrame, column: str) -> set[str]:
+    return {str(value) for (value,) in frame.select(column).distinct().collect() if value}
 
 
 def _matches_any(comparison: "Comparison", value: str, names: set[str]) -> bool:
     """Return whether one of a comparison's values or patterns matches any of some names."""
-    pattern = _as_regex(comparison, value)
+    pattern = re.escape(value)
+    if comparison.is_pattern:
+        pattern = pattern.replace("%", ".*").replace("_", ".")
     return any(re.fullmatch(pattern, comparison.fold(name)) for name in names)
 
 
-def _aggregate_gaps(gate: Expectation, frame: DataFrame) -> Iterator[_Gap]:
+def _blind_aggregates(gate: Expectation, frame: DataFrame) -> Iterator[_BlindSpot]:
     """Yield the reasons why a maximum, a mean or the like says little about the messages."""
     column = str(gate.words.arguments.get("column"))
     # A null delay means that there was none. Other nulls are unknown values.
     needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")
     if needs_values and not _has_row(frame, F.col(column).isNotNull()):
-        yield _Gap(_Effect.ERROR, f"{column} has no values to check. Load them, or remove the gate")
+        yield _BlindSpot(
+            _Effect.ERROR, f"{column} has no values to check. Load them, or remove the gate"
+        )
     if is_unweighted_statistic(gate):
         why = f"it counts rows of {gate.table}. The view final_dispositions has a row per message"
-        yield _Gap(_Effect.NOTE, why)
+        yield _BlindSpot(_Effect.NOTE, why)
 
 
 def _needs_later_hops(gate: Gate) -> bool:
@@ -397,6 +384,4 @@ def _reads_last_hop(gate: Gate) -> bool:
 
 
 def _has_row(frame: DataFrame, *conditions: Column) -> bool:
-    for condition in conditions:
-        frame = frame.where(condition)
-    return bool(frame.take(1))
+    return bool(reduce(DataFrame.where, conditions, frame).take(1))

@@ -128,8 +128,8 @@ class SparkSqlEngine:
             rows = tuple(jsonable_row(row.asDict(recursive=True)) for row in frame.take(max_rows))
             failing = len(rows) if len(rows) < max_rows else frame.count()
         except PySparkException as error:
-            lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-            return GateFinding(0, error=lines[0] if lines else "unknown error")
+            first_line = str(error).strip().partition("\n")[0]
+            return GateFinding(0, error=first_line.strip() or "unknown error")
         return GateFinding(failing, rows)
 
     def add_rows(self, name: str, table: pa.Table) -> None:
@@ -156,9 +156,7 @@ class SparkSqlEngine:
 def _sqlite_type(arrow_type: pa.DataType) -> str:
     if pa.types.is_signed_integer(arrow_type) or pa.types.is_boolean(arrow_type):
         return "INTEGER"
-    if pa.types.is_float32(arrow_type) or pa.types.is_float64(arrow_type):
-        return "REAL"
-    return "TEXT"
+    return "REAL" if pa.types.is_floating(arrow_type) else "TEXT"
 
 
 def _sqlite_values(column: pa.Array) -> list[Any]:

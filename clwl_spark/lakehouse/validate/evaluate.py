@@ -5,19 +5,19 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
-from typing import Final, NamedTuple
+from typing import Final
 
 import pyarrow as pa
 from pyspark.sql import DataFrame
 
-from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.validate.engines import SparkSqlEngine, SqliteEngine, SqlView
-from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateResult
+from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateResult
 from clwl_spark.lakehouse.validate.scopes import LAKE_VIEWS, PATH_TABLE_COLUMNS, PREVIOUS_TABLES
 from clwl_spark.lakehouse.validate.suites import (
     Gates,
     SqlRule,
+    gate_result,
     names_read_by_gate,
     tables_read_by_gate,
 )
@@ -31,6 +31,7 @@ from clwl_spark.lakehouse.validate.views import (
     snapshot_views,
     table_views,
 )
+from clwl_spark.mq.text.lists import and_more
 from clwl_spark.mq.text.plurals import with_singulars
 from clwl_spark.snapshots.losses import ReadTable
 from clwl_spark.snapshots.table_source import TableSource
@@ -45,13 +46,6 @@ _PUT_DISABLED: Final = "some-put-disabled"
 
 
 _Engine = SqliteEngine | SparkSqlEngine
-
-
-class _LoadedTable(NamedTuple):
-    """A table that was added to an engine because a rule names it."""
-
-    engine: str
-    name: str
 
 
 @dataclass(frozen=True)
@@ -77,8 +71,8 @@ class GateInput:
     paths: PathTables | None = None
     user_paths: AllSenderTables | None = None
     previous: ReadTable | None = None
-    _loaded_previous: set[_LoadedTable] = field(default_factory=set)
-    _loaded_paths: dict[_LoadedTable, PathTables] = field(default_factory=dict)
+    _loaded_previous: set[tuple[_Engine, str]] = field(default_factory=set)
+    _loaded_paths: dict[tuple[_Engine, str], PathTables] = field(default_factory=dict)
 
     @cached_property
     def in_memory(self) -> SqliteEngine:
@@ -104,37 +98,27 @@ class GateInput:
             return self.in_spark
 
         engine = self.in_memory if self.arrow and is_portable else self.in_spark
-        self._load_path_tables(engine, rule)
-        self._load_previous_tables(engine, rule)
-        return engine
-
-    def _load_path_tables(self, engine: _Engine, rule: SqlRule) -> None:
-        """Load the tables of flows that a rule names. A user's rule gets those of all senders."""
-        paths = self.paths
-        if self.user_paths and rule in self.user_paths.gates.user_gates:
-            paths = self.user_paths
+        # A user's rule gets the flows of all senders.
+        is_users = self.user_paths and rule in self.user_paths.gates.user_gates
+        paths = self.user_paths if is_users else self.paths
         for name in _mentioned_in(rule, PATH_TABLE_COLUMNS):
-            key = _LoadedTable(engine.name, name)
-            if paths and self._loaded_paths.get(key) is not paths:
-                self._loaded_paths[key] = paths
+            if paths and self._loaded_paths.get((engine, name)) is not paths:
+                self._loaded_paths[engine, name] = paths
                 engine.add_rows(name, paths.table(name))
 
-    def _load_previous_tables(self, engine: _Engine, rule: SqlRule) -> None:
-        """Load the previous snapshot's tables that a rule reads, such as `queues_before`."""
         for name in PREVIOUS_TABLES.keys() & names_read_by_gate(rule):
-            key = _LoadedTable(engine.name, name)
-            if self.previous and key not in self._loaded_previous:
-                self._loaded_previous.add(key)
+            if self.previous and (engine, name) not in self._loaded_previous:
+                self._loaded_previous.add((engine, name))
                 table = PREVIOUS_TABLES[name]
                 engine.add_rows(RAW_TABLE_NAME.format(name), self.previous(table.name))
                 for view in table_views(table, name):
                     engine.add_view(view)
+        return engine
 
     def close(self) -> None:
         """Close the SQLite and Spark SQL engines for quality rules, if they were started."""
-        for name in ("in_memory", "in_spark"):
-            if name in self.__dict__:
-                getattr(self, name).close()
+        for name in vars(self).keys() & {"in_memory", "in_spark"}:
+            getattr(self, name).close()
 
 
 def _mentioned_in(rule: SqlRule, tables: Iterable[str]) -> set[str]:
@@ -182,31 +166,14 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
         if isinstance(row.get("detail"), str):
             row["detail"] = with_singulars(row["detail"])
     if rule.id == _PUT_DISABLED and tables.paths:
-        finding = _without_standbys(finding, tables.paths.standbys)
-    return GateResult(
-        gate=rule.words.id,
-        suite=rule.suite,
-        table="",
-        severity=rule.severity,
-        found=finding,
-        engine=engine.name,
-        seconds=round(time.monotonic() - started, 4),
-        title=rule.words.title,
-        why=rule.words.why,
-        remedy=rule.words.remedy,
-        quarantine=rule.words.quarantine,
-        compares=_reads_previous_snapshot(rule),
-    )
-
-
-def _without_standbys(finding: GateFinding, standbys: Standbys) -> GateFinding:
-    rows = tuple(row for row in finding.rows if not standbys.has(row["queue"], row["qmgr"]))
-    return replace(finding, failing=finding.failing - len(finding.rows) + len(rows), rows=rows)
-
-
-def _reads_previous_snapshot(rule: SqlRule) -> bool:
+        standbys = tables.paths.standbys
+        rows = tuple(row for row in finding.rows if not standbys.has(row["queue"], row["qmgr"]))
+        failing = finding.failing - len(finding.rows) + len(rows)
+        finding = replace(finding, failing=failing, rows=rows)
     # Built-in rules are not parsed. Those that compare are in the suite `previous`.
-    return rule.suite == "previous" or bool(PREVIOUS_TABLES.keys() & names_read_by_gate(rule))
+    compares = rule.suite == "previous" or bool(PREVIOUS_TABLES.keys() & names_read_by_gate(rule))
+    result = gate_result(rule, "", finding, engine.name, time.monotonic() - started)
+    return replace(result, compares=compares)
 
 
 def require_evaluated(results: Sequence[GateResult]) -> None:
@@ -215,7 +182,7 @@ def require_evaluated(results: Sequence[GateResult]) -> None:
     if not broken:
         return
     first, *others = broken
-    and_others = f" and {len(others)} more" if others else ""
+    and_others = and_more(len(others))
     raise InputError(
         f"the data quality check (gate) '{first.gate}'{and_others} could not be evaluated: "
         f"{first.found.error}. The gate is in your --gates suite {first.suite!r}"

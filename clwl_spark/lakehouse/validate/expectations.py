@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
 from functools import cache, partial
 from html import escape
+from operator import attrgetter
 from typing import Any, Final, Self
 
 import pandas as pd
@@ -41,9 +42,9 @@ from clwl_spark.lakehouse.validate.library import (
 )
 from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateResult, Severity
 from clwl_spark.lakehouse.validate.scopes import LAKE_VIEWS, WITH_UNKNOWN_COLUMNS, require_column
-from clwl_spark.lakehouse.validate.suites import Expectation
+from clwl_spark.lakehouse.validate.suites import Expectation, gate_result
 from clwl_spark.lakehouse.validate.views import to_nullable_pandas
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, only_keys, without_nulls
 
 TYPE_ARGUMENTS: Final = {
     "expect_column_values_to_be_of_type": "type_",
@@ -151,17 +152,16 @@ class TableRows:
     is_published: bool = False
 
     @classmethod
-    def in_memory(cls, table: pa.Table, keys: tuple[str, ...]) -> Self:
+    def in_memory(
+        cls, table: pa.Table, keys: tuple[str, ...], on_spark: Callable[[], DataFrame] | None = None
+    ) -> Self:
         """Wrap an Arrow table as pandas rows to validate, keeping its Spark schema."""
-        return cls(to_nullable_pandas(table), keys, from_arrow_schema(table.schema))
+        return cls(to_nullable_pandas(table), keys, from_arrow_schema(table.schema), on_spark)
 
     def type_of(self, expectation: Expectation) -> DataType | None:
         """Return the type of the column that an expectation is about, if there is one."""
         column = expectation.words.arguments.get("column")
-        for schema_field in self.schema or ():
-            if schema_field.name == column:
-                return schema_field.dataType
-        return None
+        return {field.name: field.dataType for field in self.schema or ()}.get(str(column))
 
 
 def expectation_class(name: str, where: str) -> type[GxExpectation]:
@@ -194,8 +194,7 @@ def with_parameters(expectation: Expectation, parameters: Mapping[str, Any]) -> 
     if _is_custom(expectation):
         argument_names = {*gx_class.domain_keys, *gx_class.success_keys}
         defaults = gx_class.construct().dict(include=argument_names)
-        defaults = {name: value for name, value in defaults.items() if value is not None}
-        arguments = defaults | arguments
+        arguments = without_nulls(defaults) | arguments
 
     configuration = ExpectationConfiguration(definition.expect, arguments)
     try:
@@ -224,17 +223,14 @@ def run_expectations(
 
     Great Expectations' own results are added to `native`.
     """
-    by_table: dict[str, list[Expectation]] = {}
     for expectation in expectations:
         _require_columns(expectation, tables[expectation.table])
-        by_table.setdefault(expectation.table, []).append(expectation)
 
     native = {} if native is None else native
     results: dict[str, GateResult] = {}
     with silence_gx():
-        for table, table_expectations in by_table.items():
-            for result in _run_on_table(table_expectations, tables[table], native):
-                results[result.gate] = result
+        for table, own in group_by(expectations, attrgetter("table")).items():
+            results |= _run_on_table(own, tables[table], native)
     return [results[expectation.id] for expectation in expectations]
 
 
@@ -251,7 +247,7 @@ def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -
 def _on_same_rows(expectation: Expectation, expect: str, **arguments: object) -> Expectation:
     """Return another kind of expectation with the same row condition."""
     given = expectation.words.arguments
-    arguments |= {key: given[key] for key in ("row_condition", "condition_parser") if key in given}
+    arguments |= only_keys(given, ("row_condition", "condition_parser"))
     definition = expectation.words.model_copy(update={"expect": expect, "arguments": arguments})
     return replace(expectation, words=definition)
 
@@ -277,18 +273,19 @@ def _require_columns(expectation: Expectation, rows: TableRows) -> None:
 
 def _run_on_table(
     expectations: Sequence[Expectation], rows: TableRows, native: NativeResults
-) -> list[GateResult]:
+) -> dict[str, GateResult]:
     """Run Great Expectations on one table, and add its own results to `native`."""
     started = time.monotonic()
     for_spark = expectations
     if isinstance(rows.frame, pd.DataFrame):
         native |= _validate_with_gx(expectations, rows, "SUMMARY")
         # SQL and custom metrics can need a DataFrame, so they get a second try on Spark.
-        broken = [
-            gate for gate in expectations if _exception_message(native[gate.id].exception_info)
-        ]
         for_spark = [
-            gate for gate in broken if rows.on_spark and (gate.words.query or _is_custom(gate))
+            gate
+            for gate in expectations
+            if _exception_message(native[gate.id].exception_info)
+            and rows.on_spark
+            and (gate.words.query or _is_custom(gate))
         ]
     if for_spark:
         frame = rows.on_spark() if rows.on_spark else rows.frame
@@ -296,23 +293,13 @@ def _run_on_table(
     for gate in expectations:
         native[gate.id] = _adjust_for_views(gate, native[gate.id], rows)
 
-    seconds = round((time.monotonic() - started) / len(expectations), 4)
-    return [
-        GateResult(
-            gate=gate.id,
-            suite=gate.suite,
-            table=gate.table,
-            severity=gate.severity,
-            found=_gate_finding(native[gate.id], rows.keys),
-            engine="spark" if gate in for_spark else "pandas",
-            seconds=seconds,
-            title=gate.words.title,
-            why=gate.words.why,
-            remedy=gate.words.remedy,
-            quarantine=gate.words.quarantine,
-        )
-        for gate in expectations
-    ]
+    seconds = (time.monotonic() - started) / len(expectations)
+    results = {}
+    for gate in expectations:
+        found = _gate_finding(native[gate.id], rows.keys)
+        engine = "spark" if gate in for_spark else "pandas"
+        results[gate.id] = gate_result(gate, gate.table, found, engine, seconds)
+    return results
 
 
 def _adjust_for_views(
@@ -399,15 +386,16 @@ def _validate_with_gx(
     validation: ExpectationSuiteValidationResult = _gx_batch(rows.frame).validate(
         suite, result_format=result_format
     )
-    results = [*validation.results, *(_type_result(gate, rows) for gate in type_checks)]
-    return {_gate_id(result): result for result in results}
+    results: list[Any] = [*validation.results, *(_type_result(gate, rows) for gate in type_checks)]
+    return {result.expectation_config.meta[IDENTITY]: result for result in results}
 
 
 def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
     """Build a Great Expectations object, with timestamp arguments suited to pandas or Spark."""
+    as_given = _gx_expectation(expectation)
     if not isinstance(rows.type_of(expectation), TimestampType):
-        return _gx_expectation(expectation)
-    is_aggregate = not isinstance(_gx_expectation(expectation), ColumnMapExpectation)
+        return as_given
+    is_aggregate = not isinstance(as_given, ColumnMapExpectation)
     as_local = is_aggregate and not isinstance(rows.frame, pd.DataFrame)
     return _gx_expectation(expectation, partial(with_times, as_local=as_local))
 
@@ -438,12 +426,6 @@ def exception_info(error: str) -> dict[str, Any]:
         "exception_message": error or None,
         "exception_traceback": escape(error) or None,  # Data Docs insert it as HTML.
     }
-
-
-def _gate_id(validation: ExpectationValidationResult) -> str:
-    """Return the ID of the quality gate that a Great Expectations result belongs to."""
-    config: Any = validation.expectation_config
-    return str(config.meta[IDENTITY])
 
 
 def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)

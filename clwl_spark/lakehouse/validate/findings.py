@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import cache, partial
+from operator import attrgetter
 from typing import Final
 
 import pyarrow as pa
@@ -29,7 +30,7 @@ from clwl_spark.lakehouse.validate.views import SNAPSHOT_TABLES, SnapshotRows, w
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, evidence_in, merge_and_rank
 from clwl_spark.routing.paths.model import Fault
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.tables import (
@@ -87,12 +88,25 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
 
     findings: list[Finding] = []
     expectations = [gate for gate in gates.expectations if gate.severity == Severity.ERROR]
-    for table in dict.fromkeys(gate.table for gate in expectations):
-        check_table = partial(_expectation_failures, snapshot, table, expectations)
-        findings += memo_for([table]).get(("gates", table), check_table)
+
+    def check_table(table: str, own: Sequence[Expectation]) -> list[Finding]:
+        rows = snapshot.select(table)
+        return [
+            _gate_finding(gate.words, row)
+            for gate in own
+            for row in unexpected_rows(gate.words, rows)
+        ]
+
+    for table, own in group_by(expectations, attrgetter("table")).items():
+        findings += memo_for([table]).get(("gates", table), partial(check_table, table, own))
 
     def check_rules() -> list[Finding]:
-        given = {INGEST_REJECTS.name: _rejects_table(rejects)}
+        rows = [
+            {"file": reject.file, "line": reject.line, "text": reject.text, "reason": reject.reason}
+            for reject in rejects
+        ]
+        schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
+        given = {INGEST_REJECTS.name: pa.Table.from_pylist(rows, schema)}
         return rule_failures(snapshot, [rule.id for rule in rules], given)
 
     key = ("rules", *sorted(passing), *rejects)
@@ -104,35 +118,12 @@ def _passing_qmgr_rules(snapshot: Snapshot, rules: Sequence[SqlRule]) -> set[str
 
     Arrow answers that at once, so a large table need not be loaded into SQLite for it.
     """
-    passing = set()
-    for table in _tables_named(rules):
-        if c.QMGR in TABLES[table].names:
-            qmgrs = snapshot.select(table)[c.QMGR].unique().to_pylist()
-            if all(qmgrs):
-                passing.add(f"{table}.qmgr")
-    return passing
-
-
-def _expectation_failures(
-    snapshot: Snapshot, table: str, expectations: Sequence[Expectation]
-) -> list[Finding]:
-    """Return a finding for each row of a table that fails one of the expectations about it."""
-    rows = snapshot.select(table)
-    return [
-        _gate_finding(expectation.words, row)
-        for expectation in expectations
-        if expectation.table == table
-        for row in unexpected_rows(expectation.words, rows)
-    ]
-
-
-def _rejects_table(rejects: Sequence[Reject]) -> pa.Table:
-    """Return rejected records as the rows of `ingest_rejects`."""
-    rows = [
-        {"file": reject.file, "line": reject.line, "text": reject.text, "reason": reject.reason}
-        for reject in rejects
-    ]
-    return pa.Table.from_pylist(rows, INGEST_REJECTS.arrow(INGEST_REJECTS.names))
+    return {
+        f"{table}.qmgr"
+        for table in _tables_named(rules)
+        if c.QMGR in TABLES[table].names
+        and all(snapshot.select(table)[c.QMGR].unique().to_pylist())
+    }
 
 
 def rule_failures(

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from os import PathLike, fspath
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import structlog
 
 from clwl_spark.errors import ClwlError, SettingsError, StorageError, UsageError
-from clwl_spark.lakehouse.validate.expectations import expectation_class
+from clwl_spark.lakehouse.validate.expectations import NativeResults, expectation_class
 from clwl_spark.lakehouse.validate.gx_results import (
     BATCH,
     RUN_NAME,
@@ -33,7 +33,6 @@ from clwl_spark.lakehouse.validate.library import (
     DataContextConfig,
     ExpectationSuiteIdentifier,
     ExpectationSuiteValidationResult,
-    ExpectationValidationResult,
     GreatExpectationsError,
     InMemoryStoreBackendDefaults,
     UpdateDataDocsAction,
@@ -52,13 +51,6 @@ _INDEXED_RESULTS: Final = 200
 _Stored = dict[ValidationResultIdentifier, ExpectationSuiteValidationResult]
 
 
-class _KeptResults(NamedTuple):
-    """A validation's gates, and Great Expectations' own results by gate."""
-
-    gates: Gates
-    native: Mapping[str, ExpectationValidationResult]
-
-
 @dataclass(frozen=True, slots=True)
 class GxProject:
     """The user's suites and their parameters, and where the results go. The default has none."""
@@ -68,18 +60,16 @@ class GxProject:
     context: AbstractDataContext | None = None
     checkpoint: gx.Checkpoint | None = None
     data_docs: Path | None = None
-    _kept: dict[str, _KeptResults] = field(default_factory=dict)
+    _kept: dict[str, tuple[Gates, NativeResults]] = field(default_factory=dict)
 
     @property
     def wants_results(self) -> bool:
         return self.context is not None or self.data_docs is not None
 
-    def keep(
-        self, validation_id: str, gates: Gates, native: Mapping[str, ExpectationValidationResult]
-    ) -> None:
+    def keep(self, validation_id: str, gates: Gates, native: NativeResults) -> None:
         """Keep the gates and the results that `publish` needs in addition to the report."""
         if self.wants_results:
-            self._kept[validation_id] = _KeptResults(gates, native)
+            self._kept[validation_id] = (gates, native)
 
     def publish(self, report: ValidationReport) -> None:
         """Store a finished validation, and run the checkpoint's actions or update the Data Docs.
@@ -89,27 +79,35 @@ class GxProject:
         """
         if not self.wants_results:
             return
-        kept = self._kept.pop(report.validation_id)
+        gates, native = self._kept.pop(report.validation_id)
         with silence_gx():
-            runs = list(suite_runs(report, kept.gates, kept.native))
+            runs = list(suite_runs(report, gates, native))
         if not runs:
             return
 
-        with silence_gx(keep_log=True), _writing():
-            if self.context is not None:
-                # The team's own suites are in its store already, and must not be overwritten.
-                generated = [run for run in runs if run.is_generated]
-                with using_context(self.context):
-                    stored = _store(self.context, report, runs, described=generated)
-                    if self.checkpoint is None:
-                        _build_pages(self.context, stored)
-                    else:
-                        _run_actions(self.checkpoint, report, stored)
-            if self.data_docs is not None:
-                with using_context(None):
-                    site = _site_context(self.data_docs)
-                    stored = _store(site, report, runs, described=runs)
-                    _build_pages(site, stored)
+        try:
+            with silence_gx(keep_log=True):
+                self._write(report, runs)
+        except (OSError, GreatExpectationsError) as error:
+            raise StorageError(
+                f"the gates ran, but Great Expectations cannot write their results: {error}. Check "
+                "its stores and Data Docs folders, and validate again"
+            ) from error
+
+    def _write(self, report: ValidationReport, runs: Sequence[SuiteRun]) -> None:
+        if self.context is not None:
+            # The team's own suites are in its store already, and must not be overwritten.
+            generated = [run for run in runs if run.is_generated]
+            with using_context(self.context):
+                stored = _store(self.context, report, runs, described=generated)
+                if self.checkpoint is None:
+                    _build_pages(self.context, stored)
+                else:
+                    _run_actions(self.checkpoint, report, stored)
+        if self.data_docs is not None:
+            with using_context(None):
+                site = _site_context(self.data_docs)
+                _build_pages(site, _store(site, report, runs, described=runs))
 
 
 def open_project(
@@ -167,18 +165,6 @@ def _loading(what: str, fix: str) -> Iterator[None]:
     except USER_ERRORS as error:
         reason = " ".join(str(error).split()).rstrip(".")
         raise SettingsError(f"cannot load {what}: {reason}. {fix}") from error
-
-
-@contextmanager
-def _writing() -> Iterator[None]:
-    """Turn an error in storing results into a StorageError."""
-    try:
-        yield
-    except (OSError, GreatExpectationsError) as error:
-        raise StorageError(
-            f"the gates ran, but Great Expectations cannot write their results: {error}. Check its "
-            "stores and Data Docs folders, and validate again"
-        ) from error
 
 
 def _open_context(given: object) -> AbstractDataContext | None:

@@ -32,6 +32,7 @@ from clwl_spark.lakehouse.validate.results import (
     sort_by_urgency,
 )
 from clwl_spark.lakehouse.validate.suites import Gate, Gates, SqlRule
+from clwl_spark.rows import without_empty
 
 RUN_NAME: Final = "clwl"
 BATCH: Final = "rows"
@@ -53,13 +54,6 @@ def run_identifier(report: ValidationReport) -> RunIdentifier:
     return RunIdentifier(run_name=RUN_NAME, run_time=report.judged_at)
 
 
-class _SuiteKey(NamedTuple):
-    """The suite under which a gate is published."""
-
-    name: str
-    is_generated: bool
-
-
 def suite_runs(
     report: ValidationReport, gates: Gates, native: Mapping[str, ExpectationValidationResult]
 ) -> Iterator[SuiteRun]:
@@ -68,9 +62,12 @@ def suite_runs(
     Great Expectations fails a suite for a warning too, so the gates of severity error are kept
     apart. `native` has its own results of the expectations, by gate.
     """
-    suites: dict[_SuiteKey, dict[str, ExpectationConfiguration]] = defaultdict(dict)
+    suites: dict[tuple[str, bool], dict[str, ExpectationConfiguration]] = defaultdict(dict)
     for gate in gates.all:
-        suites[_suite_key(gate, report)][gate.id] = _configuration(gate, native.get(gate.id))
+        is_generated = isinstance(gate, SqlRule) or gate.original is None
+        name = f"clwl.{report.scope}.{_GROUPS[gate.severity]}" if is_generated else gate.suite
+        name = re.sub(r"[/\\]", "-", name)  # The name becomes a file's.
+        suites[name, is_generated][gate.id] = _configuration(gate, native.get(gate.id))
 
     for (name, is_generated), configurations in suites.items():
         results = [
@@ -88,12 +85,6 @@ def suite_runs(
             expectations = [copy(entry.to_domain_obj()) for entry in configurations.values()]
             suite = gx.ExpectationSuite(name, expectations, meta={META_KEY: {GENERATED: True}})
             yield SuiteRun(suite, _validation(name, results, report), is_generated)
-
-
-def _suite_key(gate: Gate, report: ValidationReport) -> _SuiteKey:
-    is_generated = isinstance(gate, SqlRule) or gate.original is None
-    name = f"clwl.{report.scope}.{_GROUPS[gate.severity]}" if is_generated else gate.suite
-    return _SuiteKey(re.sub(r"[/\\]", "-", name), is_generated)  # The name becomes a file's.
 
 
 def _configuration(
@@ -212,7 +203,7 @@ def _validation(
         "validation_time": report.judged_at,
         "batch_spec": asset,
         "active_batch_definition": asset,
-        "batch_parameters": {key: value for key, value in about.items() if value},
+        "batch_parameters": without_empty(about),
     }
     success = statistics.pop("success")
     return ExpectationSuiteValidationResult(

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.errors import SettingsError
+from clwl_spark.rows import without_keys
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.validate.library import ExpectationConfiguration, gx
@@ -114,11 +115,7 @@ def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuit
 
 def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
     """Return an expectation's arguments, without those that say how to report it."""
-    return {
-        name: value
-        for name, value in configuration.kwargs.items()
-        if name not in _REPORTING_ARGUMENTS
-    }
+    return without_keys(configuration.kwargs, _REPORTING_ARGUMENTS)
 
 
 def column_arguments(arguments: Mapping[str, Any]) -> list[tuple[str, str]]:

@@ -54,10 +54,13 @@ def find_new_warnings(
     start = last_job or min(
         each.judged_at for report in reports for each in (*report.others, report)
     )
-    return [
-        *_changes_since(lake, results, start, titles_of_comparisons),
-        *_new_rows(lake, newest, _validations_to_compare(results, start)),
-    ]
+    # Each scope is compared with its last validation before `start`, or else with its first.
+    earlier: dict[str, str] = {}
+    for result in results:
+        if result[JUDGED_AT] < start or result["scope"] not in earlier:
+            earlier[result["scope"]] = result[_VALIDATION]
+    changes = _changes_since(lake, results, start, titles_of_comparisons)
+    return [*changes, *_new_rows(lake, newest, earlier)]
 
 
 def _changes_since(
@@ -87,15 +90,6 @@ def _changes_since(
                 rows_by_gate[result[_GATE]].append({"snapshot": result[c.SNAPSHOT_ID], **row})
     for gate, rows in rows_by_gate.items():
         yield NewWarning(gate, titles[gate], rows)
-
-
-def _validations_to_compare(results: Sequence[Row], start: datetime) -> dict[str, str]:
-    """Return the ID of each scope's last validation before `start`, or else of its first."""
-    validations: dict[str, str] = {}
-    for result in results:
-        if result[JUDGED_AT] < start or result["scope"] not in validations:
-            validations[result["scope"]] = result[_VALIDATION]
-    return validations
 
 
 def _new_rows(

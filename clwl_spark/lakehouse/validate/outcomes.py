@@ -35,6 +35,7 @@ from clwl_spark.lakehouse.counts.reading import (
     weighted_columns,
     with_unit_weight,
 )
+from clwl_spark.lakehouse.counts.recount import substitute
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
@@ -90,8 +91,16 @@ def outcome_tables(
 ) -> dict[str, DataFrame]:
     """Build the summary DataFrames that quality gates on routing outcomes query, by name."""
     zone = lake_zone(lake)
-    stale = _stale_causes_table(lake)
-    doubts = [doubt.to_json() for doubt in stored_doubts(lake)] if isinstance(lake, Lake) else []
+    stale = []
+    doubts = []
+    if isinstance(lake, Lake):
+        until = lake.span.until
+        stale = [
+            (format_timestamp(cause.since), cause.reason)
+            for cause in stale_causes(replace(lake, span=ALL_TIME))
+            if not until or cause.since < until
+        ]
+        doubts = [doubt.to_json() for doubt in stored_doubts(lake)]
     counts = counts or Counts.of_detail(Lake.of(lake))
     later_counts = _later_counts(counts)
 
@@ -124,7 +133,7 @@ def outcome_tables(
     has_valid_counts = counts.stored is not None and accounts.is_clean
     has_many = accounts.figures["messages"] > _FEW_MESSAGES
     return {
-        "stale_causes": stale,
+        "stale_causes": frame_from_rows(lake.spark, stale, "since string, reason string"),
         "period_doubts": frame_from_rows(lake.spark, doubts, _DOUBT_COLUMNS),
         "outcome_counts": _outcome_counts(outcomes, zone),
         "later_counts": later_counts,
@@ -147,19 +156,6 @@ def put_tables(lake: TableSource, *, uses_stored_counts: bool = False) -> dict[s
         "rejected_days": _rejected_counts(lake, day_text(c.PUT_TIME, lake_zone(lake))),
         MESSAGE_WORDS: _message_counts(lake, uses_stored_counts=uses_stored_counts),
     }
-
-
-def _stale_causes_table(lake: TableSource) -> DataFrame:
-    """List why outcomes up to the end of the lake's period need a restatement."""
-    rows = []
-    if isinstance(lake, Lake):
-        until = lake.span.until
-        rows = [
-            (format_timestamp(cause.since), cause.reason)
-            for cause in stale_causes(replace(lake, span=ALL_TIME))
-            if not until or cause.since < until
-        ]
-    return frame_from_rows(lake.spark, rows, "since string, reason string")
 
 
 def counted_tables(counts: Counts, *, has_hops: bool) -> dict[str, DataFrame]:
@@ -202,11 +198,8 @@ def _with_adjacent_days(lake: Lake) -> Lake:
     """Widen a lake's period by a day at each end, and to whole buckets of the stored counts."""
     since = lake.span.since
     until = lake.span.until
-    day_before = day_after = None
-    if since:
-        day_before = from_epoch_micros(to_epoch_micros(since) // BUCKET * BUCKET - DAY)
-    if until:
-        day_after = from_epoch_micros(-(-to_epoch_micros(until) // BUCKET) * BUCKET + DAY)
+    day_before = since and from_epoch_micros(to_epoch_micros(since) // BUCKET * BUCKET - DAY)
+    day_after = until and from_epoch_micros(-(-to_epoch_micros(until) // BUCKET) * BUCKET + DAY)
     return replace(lake, span=TimeSpan(day_before, day_after))
 
 
@@ -327,32 +320,16 @@ def _later_counts(counts: Counts) -> DataFrame:
     zone = lake_zone(counts.lake)
     if counts.detail and counts.lake.memory is None:
         # These rows have real names, where the plans have those of their class.
-        hops = _with_class_names(_sum_by_day(hops, zone), counts.lake)
+        day = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, DAY, zone)))
+        by_day = hops.withColumn(c.PUT_TIME, day).groupBy(
+            *STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER
+        )
+        classes = counts.lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *RENAMED)
+        classes = classes.toDF(CLASS_ID, *(f"class_{name}" for name in RENAMED))
+        hops = by_day.agg(F.sum(WEIGHT).alias(WEIGHT)).join(classes, CLASS_ID, "left")
+        for name, columns in RENAMED.items():
+            hops = substitute(hops, columns, old=name, new=f"class_{name}")
     return _outcome_counts(hops.withColumn(IS_TURN, F.lit(True)), zone, HOP, IS_TURN)
-
-
-def _sum_by_day(hops: DataFrame, zone: tzinfo) -> DataFrame:
-    """Combine the equal hops of each day."""
-    day = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, DAY, zone)))
-    return (
-        hops.withColumn(c.PUT_TIME, day)
-        .groupBy(*STEP_NAMES, CLASS_ID, c.PUT_TIME, c.OUT_OF_ORDER)
-        .agg(F.sum(WEIGHT).alias(WEIGHT))
-    )
-
-
-def _with_class_names(hops: DataFrame, lake: Lake) -> DataFrame:
-    """Replace the names of each put, wherever they recur, with those in the plan of its class."""
-    classes = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, *RENAMED)
-    classes = classes.toDF(CLASS_ID, *(f"class_{name}" for name in RENAMED))
-    hops = hops.join(classes, CLASS_ID, "left")
-    for name, columns in RENAMED.items():
-        renamed = {}
-        for column in columns:
-            class_name = F.when(F.col(column) == F.col(name), F.col(f"class_{name}"))
-            renamed[column] = F.coalesce(class_name, column)
-        hops = hops.withColumns(renamed)
-    return hops
 
 
 def _forwarded_counts(hops: DataFrame) -> DataFrame:

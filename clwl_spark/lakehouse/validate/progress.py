@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final, NamedTuple
+from typing import Final
 
 from pyspark.sql import DataFrame
 
@@ -48,15 +48,6 @@ GROUP BY 1, 2
 """
 
 
-class _Miscount(NamedTuple):
-    """A row of the table `miscounted_messages`."""
-
-    qmgr: str | None
-    day: str | None
-    messages: int
-    counted: int
-
-
 @contextmanager
 def open_totals(counts: Counts) -> Iterator[DataFrame]:
     """Yield each sender's daily messages and endings. The counts need a grain of a day or less."""
@@ -72,23 +63,15 @@ def miscounted_messages(lake: Lake, sums: DataFrame, scanned: int | None = None)
     `scanned` is the number of its rows in the period, if the caller has just read them all.
     """
     totals = collect_rows(sums).to_pylist()
-    by_sender = [
-        _Miscount(total["qmgr"], str(total["day"]), total["followed"], round(total["ended"]))
+    rows: list[tuple[object, ...]] = [
+        (total["qmgr"], str(total["day"]), total["followed"], round(total["ended"]))
         for total in totals
         if total["differs"]
     ]
     counted = sum(total["outcomes"] for total in totals)
-    overall = () if counted == scanned else _compare_with_detail(lake, counted)
-    return frame_from_rows(lake.spark, [*overall, *by_sender], _SCHEMA)
-
-
-def _compare_with_detail(lake: Lake, counted: int) -> Iterator[_Miscount]:
-    """Yield a row if the table `outcomes` does not have as many rows as were `counted`."""
-    stored = lake.count(OUTCOMES.name)
-    if counted == stored:
-        return
-    # A run may have committed since the counts were read, so confirm it on an unchanged table.
-    ((recounted,),) = read_counts(lake).outcomes.agg({WEIGHT: "sum"}).collect()
-    counted = recounted or 0
-    if counted != stored and lake.count(OUTCOMES.name) == stored:
-        yield _Miscount(qmgr=None, day=None, messages=stored, counted=counted)
+    if counted != scanned and counted != (stored := lake.count(OUTCOMES.name)):
+        # A run may have committed since the counts were read, so confirm it on an unchanged table.
+        ((recounted,),) = read_counts(lake).outcomes.agg({WEIGHT: "sum"}).collect()
+        if (recounted or 0) != stored and lake.count(OUTCOMES.name) == stored:
+            rows.insert(0, (None, None, stored, recounted or 0))
+    return frame_from_rows(lake.spark, rows, _SCHEMA)

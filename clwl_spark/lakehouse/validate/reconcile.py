@@ -257,8 +257,10 @@ def row_hash(rows: DataFrame, left_out: Collection[str]) -> Column:
     if not names:
         return F.lit("")
     # A user's column can have any name, so each is quoted, and then renamed by its position.
-    quoted = ["`" + name.replace("`", "``") + "`" for name in names]
-    fields = [F.col(name).alias(f"c{position}") for position, name in enumerate(quoted)]
+    fields = [
+        F.col("`" + name.replace("`", "``") + "`").alias(f"c{position}")
+        for position, name in enumerate(names)
+    ]
     return F.md5(F.to_json(F.struct(*fields)))
 
 
@@ -341,17 +343,6 @@ def _offence(*, has_horizon: bool, may_lack_copies: bool) -> Column:
     )
 
 
-def _puts_counted_by_runs() -> Column:
-    """Return a column: how many messages with one key routing should have counted.
-
-    It is at least 1, so it includes messages that were since deleted, but not duplicates that still
-    await routing.
-    """
-    taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
-    routed = F.least(F.col(_MESSAGES), taken)
-    return F.greatest(F.lit(1), routed)
-
-
 def _binding_key() -> Column:
     """Return the hash of the MQOPEN or message group that fixes a message's route, or null."""
     option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
@@ -364,11 +355,15 @@ def _offence_totals(messages: DataFrame) -> dict[str, int]:
     `suspicious` counts the bound MQOPENs and groups whose messages took several routes.
     """
     route = F.col(_ROUTE)
+    # Routing has counted each key at least once. That includes messages that were since deleted,
+    # but not duplicates that still await routing.
+    taken = F.col(_OUTCOMES) + F.col(_REJECTS) + F.col(_DUPLICATES)
+    counted_by_runs = F.greatest(F.lit(1), F.least(F.col(_MESSAGES), taken))
     # Messages without a binding form one group, so this result is small.
     by_binding = messages.groupBy(_KEY).agg(
         F.sum(_MESSAGES).alias(_MESSAGES),
         F.sum(_OUTCOMES).alias(_OUTCOMES),
-        F.sum(_puts_counted_by_runs()).alias(_PUTS),
+        F.sum(counted_by_runs).alias(_PUTS),
         *(F.sum((F.col(OFFENCE) == offence).cast("int")).alias(offence) for offence in _OFFENCES),
         F.sum(F.when(route.isNotNull(), F.col(_BOUND))).alias(_BOUND),
         F.min(route).alias("lowest_route"),

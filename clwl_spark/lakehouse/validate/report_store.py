@@ -20,7 +20,7 @@ from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.gates import DIGEST, REPORT
+from clwl_spark.tables.gates import DIGEST, JUDGED_AT, REPORT, SNAPSHOT_LOADED_AT
 from clwl_spark.version import __version__
 
 _REPORTS: Final = TypeAdapter(ValidationReport)
@@ -54,66 +54,47 @@ def record_reports(
 
     With `may_wait`, they share the commits of the job's next report, or are written at its end.
     """
+    results = []
+    failures = []
+    for report, snapshot in validations:
+        for position, result in enumerate(report.results):
+            row = {
+                "validation_id": report.validation_id,
+                "gate": result.gate,
+                c.SNAPSHOT_ID: snapshot.snapshot_id,
+                "severity": result.severity.value,
+            }
+            for number, failing in enumerate(result.found.rows, 1):
+                detail = str(failing.get("detail") or "")
+                text = json.dumps(failing, ensure_ascii=False, default=str)
+                failures.append(row | {"row_no": number, "detail": detail, "failing_row": text})
+            if position == 0:  # The reusable report is large, so only the first row has it.
+                row |= {DIGEST: snapshot.digest, REPORT: snapshot.report}
+            results.append(
+                row
+                | {
+                    "scope": report.scope.value,
+                    "suite": result.suite,
+                    "verdict": result.verdict.value,
+                    "checked": result.found.checked,
+                    "failing": result.found.failing,
+                    "title": result.title,
+                    "why": result.why,
+                    "remedy": result.remedy,
+                    c.ERROR: result.found.error,
+                    "engine": result.engine,
+                    "seconds": float(result.seconds),
+                    JUDGED_AT: report.judged_at,
+                    SNAPSHOT_LOADED_AT: snapshot.loaded_at,
+                }
+            )
+
     lake.create([GATE_RESULTS, GATE_FAILURES])
     # The failures go first, so that a kill leaves no failed gate without its rows.
-    for table, to_rows in ((GATE_FAILURES, _gate_failure_rows), (GATE_RESULTS, _gate_result_rows)):
-        parts = [to_rows(lake, report, snapshot) for report, snapshot in validations]
-        lake.append_later(table.name, pa.concat_tables(parts))
+    for table, rows in ((GATE_FAILURES.name, failures), (GATE_RESULTS.name, results)):
+        lake.append_later(table, pa.Table.from_pylist(rows, lake.declared_schema(table)))
     if not may_wait:
         lake.append_unwritten()
-
-
-def _gate_result_rows(
-    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot
-) -> pa.Table:
-    """Convert a validation report to rows of the table `gate_results`, one per quality gate."""
-    rows = []
-    for position, result in enumerate(report.results):
-        # The reusable report is large, so only the first row has it.
-        is_first = position == 0
-        row = (
-            report.validation_id,
-            result.gate,
-            report.scope.value,
-            snapshot.snapshot_id,
-            result.suite,
-            result.severity.value,
-            result.verdict.value,
-            result.found.checked,
-            result.found.failing,
-            result.title,
-            result.why,
-            result.remedy,
-            result.found.error,
-            result.engine,
-            float(result.seconds),
-            report.judged_at,
-            snapshot.loaded_at,
-            snapshot.digest if is_first else None,
-            snapshot.report if is_first else None,
-        )
-        rows.append(row)
-    return lake.arrow_rows(GATE_RESULTS.name, rows)
-
-
-def _gate_failure_rows(
-    lake: Lake, report: ValidationReport, snapshot: ValidatedSnapshot
-) -> pa.Table:
-    """Convert a validation report's sample of failing rows to rows of the table `gate_failures`."""
-    rows = [
-        (
-            report.validation_id,
-            result.gate,
-            number,
-            snapshot.snapshot_id,
-            result.severity.value,
-            str(row.get("detail") or ""),
-            json.dumps(row, ensure_ascii=False, default=str),
-        )
-        for result in report.results
-        for number, row in enumerate(result.found.rows, 1)
-    ]
-    return lake.arrow_rows(GATE_FAILURES.name, rows)
 
 
 def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> str | None:
@@ -142,8 +123,7 @@ def stored_report(lake: TableSource, digest: str) -> ValidationReport | None:
     """Return the validation report cached in `gate_results` under a content hash, if any."""
     rows = lake.in_memory(GATE_RESULTS.name, DIGEST, [digest], names=[REPORT])
     for text in rows[REPORT].to_pylist():
-        report = _parse_report(text or "")
-        if report is not None:
+        if report := _parse_report(text or ""):
             return report
     return None
 
@@ -155,10 +135,9 @@ def serialize_reusable_report(report: ValidationReport) -> str | None:
 
     # A report that quotes the name of its snapshot would be wrong for another one.
     name_in_json = json.dumps(report.subject, ensure_ascii=False)[1:-1]
-    if report.broken or name_in_json in text:
+    if report.broken or name_in_json in text or _parse_report(text) != anonymous:
         return None
-    survives_round_trip = _parse_report(text) == anonymous
-    return text if survives_round_trip else None
+    return text
 
 
 def _parse_report(text: str) -> ValidationReport | None:

@@ -1,10 +1,12 @@
 """The results of gates, and the report of a validation."""
 
+import time
+import uuid
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.routing.paths.findings import Finding
@@ -36,6 +38,13 @@ class GateScope(StrEnum):
     TOPOLOGY = "topology"
     OUTCOMES = "outcomes"
     OBSERVED = "observed"
+
+
+class Subject(NamedTuple):
+    """The kind of data that is validated, and its name, such as the ID of a snapshot."""
+
+    scope: GateScope
+    name: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +159,17 @@ class ValidationReport:
     arrivals: Arrivals | None = None
     doubts: tuple[str, ...] = ()
 
+    @classmethod
+    def of(
+        cls, subject: Subject, results: Sequence[GateResult], started: float, notes: Sequence[str]
+    ) -> "ValidationReport":
+        """Build a report with a new ID. `started` is a `time.monotonic()` value."""
+        seconds = round(time.monotonic() - started, 3)
+        now = datetime.now(UTC)
+        return cls(
+            uuid.uuid4().hex, *subject, now, tuple(results), seconds=seconds, notes=tuple(notes)
+        )
+
     def without(self, gate: str, why: str) -> "ValidationReport":
         """Return this report with a gate as not evaluated, if it passed."""
         kept = tuple(
@@ -214,12 +234,9 @@ class ValidationReport:
 def sort_by_urgency(results: Sequence[GateResult]) -> list[GateResult]:
     """Sort gate results stably: not evaluated, failed errors, failed warnings, and then passed."""
 
-    def rank(result: GateResult) -> int:
-        if result.verdict == GateVerdict.ERROR:
-            return 0
-        if result.verdict == GateVerdict.FAILED:
-            return 2 if result.severity == Severity.WARN else 1
-        return 3
+    def rank(result: GateResult) -> tuple[bool, bool, bool]:
+        is_warning = result.verdict == GateVerdict.FAILED and result.severity == Severity.WARN
+        return result.verdict == GateVerdict.PASSED, not result.found.error, is_warning
 
     return sorted(results, key=rank)
 

@@ -76,8 +76,7 @@ def read_suites(
     sources: Sequence[Path | GxSuite], default_table: str | None, notes: list[str]
 ) -> Iterator[SuiteDocument]:
     """Yield each of clwl's suites once, and list what is skipped in `notes`."""
-    paths = [source for source in sources if isinstance(source, Path)]
-    found = [*_read_suite_files(paths, notes), *sources]
+    found = [*_read_suite_files(sources, notes), *sources]
     yield from (suite for suite in found if isinstance(suite, SuiteDocument))
 
     gx_suites = [suite for suite in found if isinstance(suite, GxSuite)]
@@ -86,11 +85,11 @@ def read_suites(
 
 def assertion_files(sources: Sequence[Path | GxSuite]) -> list[Path]:
     """Return the files of assertions among the user's gates."""
-    paths = [source for source in sources if isinstance(source, Path)]
-    documents = (
-        found for found in _read_suite_files(paths, []) if isinstance(found, SuiteDocument)
-    )
-    return [Path(document.name) for document in documents if document.has_assertions]
+    return [
+        Path(found.name)
+        for found in _read_suite_files(sources, [])
+        if isinstance(found, SuiteDocument) and found.has_assertions
+    ]
 
 
 def _convert_gx_suites(
@@ -122,8 +121,11 @@ def _convert_gx_suites(
         notes.append(other_data_note(for_other_data))
 
 
-def _read_suite_files(paths: Sequence[Path], notes: list[str]) -> Iterator[SuiteDocument | GxSuite]:
-    """Read quality gate suites from files and folders, and append skipped files to `notes`."""
+def _read_suite_files(
+    sources: Sequence[Path | GxSuite], notes: list[str]
+) -> Iterator[SuiteDocument | GxSuite]:
+    """Read the suites in the files and folders among `sources`; note the skipped files."""
+    paths = [source for source in sources if isinstance(source, Path)]
     for path in paths:
         for file in _list_suite_files(path, paths, notes):
             document = _read_suite_file(file)

@@ -4,9 +4,9 @@ A suite has expectations about one table, and SQL rules that return the failing 
 suites are in `conf/gates`, and users' files can be anywhere.
 """
 
-from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, NamedTuple, TypeVar
 
@@ -15,7 +15,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationEr
 from clwl_spark.errors import SettingsError, did_you_mean
 from clwl_spark.lakehouse.validate.gx_store import fits_columns, other_data_note
 from clwl_spark.lakehouse.validate.gx_suites import GxSuite, column_arguments
-from clwl_spark.lakehouse.validate.results import GateScope, Severity
+from clwl_spark.lakehouse.validate.results import GateFinding, GateResult, GateScope, Severity
 from clwl_spark.lakehouse.validate.scopes import (
     LAKE_VIEWS,
     SCOPE_OF_TABLE,
@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.validate.suite_files import (
     is_table_guessed,
     read_suites,
 )
+from clwl_spark.rows import group_by
 from clwl_spark.tables import TABLES
 
 if TYPE_CHECKING:
@@ -208,6 +209,15 @@ class Gates:
         return [gate for gate in self.all if _is_user_gate(gate)]
 
 
+def gate_result(
+    gate: Gate, table: str, found: GateFinding, engine: str, seconds: float
+) -> GateResult:
+    words = gate.words
+    outcome = (found, engine, round(seconds, 4))
+    texts = (words.title, words.why, words.remedy)
+    return GateResult(gate.id, gate.suite, table, gate.severity, *outcome, *texts, words.quarantine)
+
+
 def names_read_by_gate(gate: Gate) -> frozenset[str]:
     """Return the tables, views and summaries that a gate reads; none for a built-in SQL rule.
 
@@ -276,10 +286,14 @@ def load_gates(  # noqa: PLR0913
 
     # Only `validate` runs an expectation on the lake's other tables along with a snapshot.
     goes_by_table = is_daily or is_lint or not has_lake
-    gates_by_scope = _gates_by_scope(suites, running=GateScope.OUTCOMES if goes_by_table else scope)
-    in_scope = gates_by_scope[scope]
-    _require_unique_ids(in_scope)
-    enabled = [gate for gate in in_scope if _is_enabled(gate, overrides)]
+    running = GateScope.OUTCOMES if goes_by_table else scope
+    gates_by_scope: dict[GateScope, list[Gate]] = {each: [] for each in GateScope}
+    for document, suite in suites:
+        for gate in (*_expectations_in(document, suite), *_rules_in(document, suite)):
+            gates_by_scope[_gate_scope(gate, suite, running)].append(gate)
+    _require_unique_ids(gates_by_scope[scope])
+    turned_off = {name for name, suite in overrides.items() if suite.severities[name] == "off"}
+    enabled = [gate for gate in gates_by_scope[scope] if gate.id not in turned_off]
 
     # The user is shown which of their gates belong to another command.
     own_scopes = [GateScope.TOPOLOGY, GateScope.OUTCOMES] if is_daily else [scope]
@@ -289,16 +303,18 @@ def load_gates(  # noqa: PLR0913
     for gate_scope, gates in gates_by_scope.items():
         if gate_scope in own_scopes:
             has_effect |= any(_is_user_gate(gate) or gate.id in overrides for gate in gates)
-            continue
-        user_gates = [
-            gate for gate in gates if _is_enabled(gate, overrides) and _is_user_gate(gate)
-        ]
-        notes += _not_evaluated_notes(user_gates, gate_scope)
-        skipped += user_gates
+        elif others := [
+            gate for gate in gates if gate.id not in turned_off and _is_user_gate(gate)
+        ]:
+            names = ", ".join(gate.id for gate in others)
+            notes.append(f"Not evaluated: {names}. {_COMMANDS[gate_scope]}")
+            skipped += others
 
     # A job may pass one folder to each of its validations, whichever gates are in it today.
     is_one_of_several = not (is_daily or is_lint)
-    is_shared = is_one_of_several and any(_has_several_suites(source) for source in added)
+    is_shared = is_one_of_several and any(
+        source.is_dir() if isinstance(source, Path) else source.is_shared for source in added
+    )
     unused = [*(gate.where for gate in skipped), *assertions]
     if unused and not (has_effect or is_shared):
         raise SettingsError(f"{unused[0]}: none of your gates can run here. {'. '.join(notes)}")
@@ -314,21 +330,6 @@ def load_gates(  # noqa: PLR0913
         skipped=tuple(gate.id for gate in skipped),
         adjusted=frozenset(overrides),
     )
-
-
-def _has_several_suites(source: Path | GxSuite) -> bool:
-    """Return whether a source is a folder, or part of a checkpoint."""
-    return source.is_dir() if isinstance(source, Path) else source.is_shared
-
-
-def _gates_by_scope(suites: Sequence[_Suite], running: GateScope) -> dict[GateScope, list[Gate]]:
-    """Group the gates of all suites by the validation that evaluates them."""
-    gates_by_scope: dict[GateScope, list[Gate]] = {scope: [] for scope in GateScope}
-    for document, suite in suites:
-        gates: list[Gate] = [*_expectations_in(document, suite), *_rules_in(document, suite)]
-        for gate in gates:
-            gates_by_scope[_gate_scope(gate, suite, running)].append(gate)
-    return gates_by_scope
 
 
 def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
@@ -347,12 +348,6 @@ def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
 
 def _is_user_gate(gate: Gate) -> bool:
     return Path(gate.where).parent != gates_folder()
-
-
-def _not_evaluated_notes(gates: Sequence[Gate], scope: GateScope) -> list[str]:
-    """Return a note that names the command which runs these skipped quality gates, if any."""
-    names = ", ".join(gate.id for gate in gates)
-    return [f"Not evaluated: {names}. {_COMMANDS[scope]}"] if gates else []
 
 
 def _validate_suite(document: SuiteDocument) -> SuiteWords:
@@ -463,22 +458,15 @@ def _severity_overrides(suites: Sequence[_Suite]) -> dict[str, SuiteWords]:
 
 
 def _require_unique_ids(gates: Sequence[Gate]) -> None:
-    """Raise SettingsError if two quality gates have the same ID."""
-    counts = Counter(gate.id for gate in gates)
+    by_id = group_by(gates, attrgetter("id"))
     for gate in reversed(gates):
-        if counts[gate.id] > 1:
-            first = next(other.where for other in gates if other.id == gate.id)
+        first, *repeats = by_id[gate.id]
+        if repeats:
             raise SettingsError(
-                f"{gate.where}: gate {gate.id!r} is already defined at {first}. Give your "
+                f"{gate.where}: gate {gate.id!r} is already defined at {first.where}. Give your "
                 "quality check a different id. To change only the severity of the existing one, "
                 "list it under `severities:`"
             )
-
-
-def _is_enabled(gate: Gate, overrides: Mapping[str, SuiteWords]) -> bool:
-    """Return whether a quality gate runs: it is not set to `off` under `severities:`."""
-    suite = overrides.get(gate.id)
-    return suite is None or suite.severities[gate.id] != "off"
 
 
 def _with_severity(gate: _AnyGate, overrides: Mapping[str, SuiteWords]) -> _AnyGate:

@@ -17,7 +17,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.handles import handle_doubts, may_have_lost_routes
 from clwl_spark.lakehouse.validate.batch import FOLLOWED_GATE, Batch
 from clwl_spark.lakehouse.validate.gx_project import open_project
-from clwl_spark.lakehouse.validate.results import GateVerdict, ValidationReport
+from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, ValidationReport
 from clwl_spark.lakehouse.validate.validate import (
     ValidationSettings,
     run_gates_on_batch,
@@ -47,18 +47,18 @@ def validate_snapshots(
 ) -> ValidationReport:
     """Run the gates on one or all snapshots, and return the first failed or the last report."""
     names = [ref.snapshot_id for ref in snapshots.refs] if name is None else [name]
-    reports = []
+    source = snapshots.source
+    gates = options.load_gates(GateScope.TOPOLOGY, has_lake=isinstance(source, Lake))
     for snapshot_id in names:
         with releasing():
-            report = run_snapshot_gates(snapshots.source, snapshot_id, options)
+            report = run_snapshot_gates(source, snapshot_id, gates, options)
         options.project.publish(report)
-        reports.append(report)
         if not (report.quarantines or report.broken):
             snapshots.checked.add(snapshot_id)
         if report.failed or report.broken:
             break
-    _log_unevaluated_gates(reports[-1], options)
-    return reports[-1]
+    _log_unevaluated_gates(report, options)
+    return report
 
 
 def check_outcomes(batch: Batch, options: ValidationSettings) -> ValidationReport:

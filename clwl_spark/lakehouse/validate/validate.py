@@ -6,14 +6,13 @@ Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
 """
 
 import time
-import uuid
-from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
 from functools import cache, partial
+from operator import attrgetter
 from pathlib import Path
-from typing import Final, NamedTuple, Protocol
+from typing import Final, Protocol
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -76,10 +75,11 @@ from clwl_spark.lakehouse.validate.results import (
     GateResult,
     GateScope,
     GateVerdict,
+    Subject,
     ValidationReport,
 )
 from clwl_spark.lakehouse.validate.scopes import PATH_TABLE_COLUMNS, VALIDATION_VIEWS
-from clwl_spark.lakehouse.validate.suites import Gates, load_gates, reads_paths
+from clwl_spark.lakehouse.validate.suites import Expectation, Gates, load_gates, reads_paths
 from clwl_spark.lakehouse.validate.traffic import (
     disposition_counts,
     open_endings,
@@ -97,6 +97,7 @@ from clwl_spark.lakehouse.validate.views import (
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
@@ -120,20 +121,6 @@ _GATES_ON_CHOICES: Final = {
 _DISPOSITION_COUNTS: Final = "disposition_counts"
 _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 """The columns that identify a failing row of a view, as far as it has them."""
-
-
-class Subject(NamedTuple):
-    """The kind of data that is validated, and its name, such as the ID of a snapshot."""
-
-    scope: GateScope
-    name: str
-
-
-class _SnapshotReport(NamedTuple):
-    """A snapshot's report, and the key under which it can be cached, if any."""
-
-    report: ValidationReport
-    digest: str | None
 
 
 class Assertions(Protocol):
@@ -303,8 +290,8 @@ class _SnapshotValidation:
         self._validations.append((report, snapshot))
         return report
 
-    def _run_or_reuse_gates(self, name: str) -> _SnapshotReport:
-        """Run a snapshot's gates, or reuse the results for a snapshot with the same content."""
+    def _run_or_reuse_gates(self, name: str) -> tuple[ValidationReport, str | None]:
+        """Return a new or reused report, and the key under which it can be cached, if any."""
         options = self._options
         gates = self._gates
         subject = Subject(GateScope.TOPOLOGY, name)
@@ -322,12 +309,12 @@ class _SnapshotValidation:
         earlier = self._reusable.get(digest or "")
         if earlier is None:
             report = _evaluate_snapshot(self.lake, subject, gates, rows, options, started)
-            return _SnapshotReport(report, digest)
-        report = build_report(subject, earlier.results, started, gates.notes)
+            return report, digest
+        report = ValidationReport.of(subject, earlier.results, started, gates.notes)
         report = replace(
             report, skipped=gates.skipped, reused_from=earlier.validation_id, causes=earlier.causes
         )
-        return _SnapshotReport(report, digest)
+        return report, digest
 
     def _publish_or_quarantine(self, report: ValidationReport) -> ValidationReport:
         """Give a snapshot its status, and return its report with that.
@@ -374,24 +361,9 @@ def _with_results(report: ValidationReport, results: Sequence[GateResult]) -> Va
 
 
 def run_snapshot_gates(
-    source: TableSource, snapshot_id: str | None, options: ValidationSettings
-) -> ValidationReport:
-    """Run the quality gates on a snapshot and return the report, without changing the lake."""
-    gates = options.load_gates(GateScope.TOPOLOGY, has_lake=isinstance(source, Lake))
-    return _evaluate_named(source, snapshot_id, gates, options)
-
-
-def run_gates_unstored(
-    lake: Lake, snapshot_id: str | None, gates: Gates, standbys: Standbys = NO_STANDBYS
-) -> ValidationReport:
-    """Run a selection of gates on a snapshot. No report is stored or reused."""
-    options = ValidationSettings(standbys=standbys)
-    return _evaluate_named(lake, snapshot_id, options.with_checked_arguments(gates), options)
-
-
-def _evaluate_named(
     source: TableSource, snapshot_id: str | None, gates: Gates, options: ValidationSettings
 ) -> ValidationReport:
+    """Run gates on a snapshot. No report is stored or reused."""
     started = time.monotonic()
     name = snapshot_catalog(source).whole(snapshot_id).snapshot_id
     rows = read_gate_tables(source, name, options.in_memory_rows, options.standbys)
@@ -428,8 +400,7 @@ def validate_outcomes(
 
     # All puts of a period take turns in the same choices, so routing is checked with all of them.
     judged = lake
-    if judged.leaves_out_puts:
-        lake = replace(judged, left_out=None)
+    lake = replace(judged, left_out=None)
 
     # Match messages with outcomes. If possible, skip the days that an earlier validation cleared.
     needs_all_messages = reads_summaries(gates)
@@ -447,9 +418,10 @@ def validate_outcomes(
         gates = replace(gates, notes=(*gates.notes, *notes))
 
         frames = outcome_tables(lake, accounts, counts, replanned)
+        judged_counts = counts
         if judged.leaves_out_puts:
             frames |= put_tables(judged)
-        judged_counts = read_counts(judged, DAY) if judged.leaves_out_puts else counts
+            judged_counts = read_counts(judged, DAY)
         with open_totals(counts) as totals, open_endings(judged_counts) as endings:
             frames = fetch_together({**frames, "totals": totals, "endings": endings})
             scanned = None if new_rows else accounts.outcomes
@@ -484,8 +456,11 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     skipped = {gate_id: left_out[gate_id] for gate_id in gates.ids if left_out.get(gate_id)}
     rules = tuple(rule for rule in gates.rules if rule.id not in left_out)
     comparison = BatchComparison(batch)
-    notes = (*gates.notes, *_notes_on_skipped_gates(skipped), *batch.notes(), *comparison.notes())
-    gates = replace(gates, rules=rules, notes=notes)
+    by_reason = group_by(skipped, skipped.__getitem__)
+    notes = [f"Not evaluated: {', '.join(ids)}. {reason}" for reason, ids in by_reason.items()]
+    if not batch.facts.rows:
+        notes.append("There are no outcomes to check.")
+    gates = replace(gates, rules=rules, notes=(*gates.notes, *notes, *comparison.notes()))
 
     frames = outcome_tables(source, accounts)
     frames["differences"] = comparison.differences()
@@ -506,17 +481,6 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
     return replace(report, skipped=(*skipped, *report.skipped))
 
 
-def _notes_on_skipped_gates(reasons_by_gate: Mapping[str, str]) -> list[str]:
-    """Return one note for each reason, with the gates that it kept from running."""
-    gates_by_reason = defaultdict(list)
-    for gate_id, reason in reasons_by_gate.items():
-        gates_by_reason[reason].append(gate_id)
-    return [
-        f"Not evaluated: {', '.join(gate_ids)}. {reason}"
-        for reason, gate_ids in gates_by_reason.items()
-    ]
-
-
 def _run_outcome_gates(
     source: TableSource,
     frames: Mapping[str, DataFrame],
@@ -527,14 +491,17 @@ def _run_outcome_gates(
 ) -> ValidationReport:
     """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
     arrow = collect_if_small(frames, options.in_memory_rows)
-    words = frames[MESSAGE_WORDS]
-    extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
-    times = arrow[MESSAGE_WORDS] if arrow else to_arrow(words.agg(*extremes))
-    period = _period_of(times, Lake.of(source).span)
     # The put times are only for the report, so the gates do not see them.
+    words = frames[MESSAGE_WORDS]
     frames = {**frames, MESSAGE_WORDS: words.drop(*TOTAL_TIMES)}
     if arrow:
+        times = arrow[MESSAGE_WORDS]
         arrow[MESSAGE_WORDS] = times.drop_columns(TOTAL_TIMES)
+    else:
+        times = to_arrow(
+            words.agg(F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
+        )
+    period = _period_of(times, Lake.of(source).span)
 
     rows = SnapshotRows(arrow, frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
@@ -584,7 +551,7 @@ def evaluate_gates(
 
         gx_results: NativeResults = {}
         results = run_expectations_and_rules(gates, tables, inputs, gx_results)
-        report = build_report(subject, results, started, gates.notes)
+        report = ValidationReport.of(subject, results, started, gates.notes)
         options.project.keep(report.validation_id, gates, gx_results)
 
         has_no_rows = partial(selects_no_rows, tables)
@@ -599,64 +566,33 @@ def run_expectations_and_rules(
 
     Great Expectations' own results are added to `native`. The SQL engines are closed afterwards.
     """
-    try:
-        return [
-            *run_expectations(gates.expectations, tables, native),
-            *run_rules(gates.rules, gate_input),
-        ]
-    finally:
-        gate_input.close()
-
-
-def build_report(
-    subject: Subject, results: Sequence[GateResult], started: float, notes: Sequence[str] = ()
-) -> ValidationReport:
-    """Build a validation report with a new ID. `started` is a `time.monotonic()` value."""
-    seconds = round(time.monotonic() - started, 3)
-    return ValidationReport(
-        uuid.uuid4().hex,
-        subject.scope,
-        subject.name,
-        datetime.now(UTC),
-        tuple(results),
-        seconds=seconds,
-        notes=tuple(notes),
-    )
+    with closing(gate_input):
+        results = run_expectations(gates.expectations, tables, native)
+        return results + run_rules(gates.rules, gate_input)
 
 
 def tables_for_expectations(
     read: Callable[[str], DataFrame], rows: SnapshotRows, gates: Gates
 ) -> dict[str, TableRows]:
     """Return the tables that the expectations check, in pandas where they fit in memory."""
-    parsers_by_table = defaultdict(set)
-    for expectation in gates.expectations:
-        parsers_by_table[expectation.table].add(expectation.words.arguments.get("condition_parser"))
-    return {
-        name: _table_for_expectations(name, parsers, read, rows)
-        for name, parsers in parsers_by_table.items()
-    }
+    by_table = group_by(gates.expectations, attrgetter("table"))
+    return {name: _table_for_expectations(name, own, read, rows) for name, own in by_table.items()}
 
 
 def _table_for_expectations(
-    name: str, parsers: Collection[object], read: Callable[[str], DataFrame], rows: SnapshotRows
+    name: str, gates: Sequence[Expectation], read: Callable[[str], DataFrame], rows: SnapshotRows
 ) -> TableRows:
-    """Return one table in pandas or Spark.
-
-    `parsers` are the dialects of its row conditions. One in the dialect of pandas or Spark runs
-    only there.
-    """
-
     def read_frame() -> DataFrame:
         return rows.spark[name] if name in rows.spark else read(name)
 
+    # A row condition in the dialect of pandas or Spark runs only there.
+    parsers = {gate.words.arguments.get("condition_parser") for gate in gates}
     keys = (TABLE_KEYS | VALIDATION_VIEWS).get(name, ())
     if name in rows.arrow and "spark" not in parsers:
-        return replace(TableRows.in_memory(rows.arrow[name], keys), on_spark=read_frame)
+        return TableRows.in_memory(rows.arrow[name], keys, read_frame)
 
     frame = read_frame()
     keys = keys or tuple(column for column in _VIEW_KEYS if column in frame.columns)
-    if "pandas" in parsers:
-        collected = collect_if_small({name: frame}, IN_MEMORY_ROWS)
-        if collected:
-            return replace(TableRows.in_memory(collected[name], keys), on_spark=read_frame)
+    if "pandas" in parsers and (collected := collect_if_small({name: frame}, IN_MEMORY_ROWS)):
+        return TableRows.in_memory(collected[name], keys, read_frame)
     return TableRows(frame, keys, frame.schema)

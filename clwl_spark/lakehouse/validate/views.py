@@ -36,7 +36,7 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.planning import put_authority
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_nulls
 from clwl_spark.snapshots import applications, losses
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.default_view import SHOWS_IT
@@ -49,7 +49,6 @@ from clwl_spark.spark.conf import capabilities, interpreting
 from clwl_spark.spark.frames import (
     collect_rows,
     frame_from_arrow,
-    frame_from_rows,
     rows_at_hand,
     to_arrow,
     with_rows,
@@ -180,7 +179,17 @@ class PathTables:
             failure = {"is_harm": True, "disposition": "unknown", "detail": usage}
             return [failure] if usage and name == "flows" else []
         if name == "findings":
-            return [_finding_row(finding) for finding in self.findings]
+            return [
+                {
+                    "kind": finding.kind,
+                    "impact": finding.impact.name.lower(),
+                    "qmgr": finding.qmgr,
+                    "object": finding.object,
+                    "detail": finding.summary,
+                    "fix": finding.fix,
+                }
+                for finding in self.findings
+            ]
         return _flow_rows(usage) if name == "flows" else _flow_route_rows(usage)
 
 
@@ -194,11 +203,9 @@ class AllSenderTables(PathTables):
     @property
     def missing(self) -> str:
         """Why some flows are missing; blank if none is."""
-        if self.sample.missing:
-            return self.sample.missing
         has_all_senders = self._usage is not self.sample._usage  # noqa: SLF001
-        if has_all_senders:
-            return ""
+        if self.sample.missing or has_all_senders:
+            return self.sample.missing
         return (
             f"there are over {_MAX_PUTS:,} flows, so only one of each kind of sender was checked. "
             "Select by qmgr or object_name in each gate on flows"
@@ -270,14 +277,7 @@ def _flow_rows(usage: FlowUsage) -> Iterator[Row]:
                     "detail": ": ".join(text for text in (ending.phrase, ending.detail) if text),
                     "fix": ending.fix,
                 }
-            yield {
-                "qmgr": put.qmgr,
-                "object_type": put.object_type,
-                "object_name": put.object_name,
-                "object_qmgr": put.object_qmgr,
-                "share": share,
-                **columns_by_ending[ending],
-            }
+            yield {**put.to_json(), "share": share, **columns_by_ending[ending]}
 
 
 def _flow_route_rows(usage: FlowUsage) -> Iterator[Row]:
@@ -302,17 +302,6 @@ def _flow_route_rows(usage: FlowUsage) -> Iterator[Row]:
                 "eliminated_by": candidate[c.ELIMINATED_BY],
                 "waits": candidate[c.CHANNEL] in waiting_channels,
             }
-
-
-def _finding_row(finding: Finding) -> Row:
-    return {
-        "kind": finding.kind,
-        "impact": finding.impact.name.lower(),
-        "qmgr": finding.qmgr,
-        "object": finding.object,
-        "detail": finding.summary,
-        "fix": finding.fix,
-    }
 
 
 SNAPSHOT_TABLES: Final = (*TOPOLOGY, CLUSTER_SENDERS, *ADMINISTRATION, INGEST_REJECTS)
@@ -375,12 +364,15 @@ def read_gate_tables(
     read_current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
     lost = losses.find_losses(read_previous, read_current)
 
+    def on_driver(derive: Callable[[losses.ReadTable], pa.Table]) -> DataFrame:
+        return frame_from_arrow(lake.spark, derive(lambda name: to_arrow(frames[name])))
+
     derived = {
         QUEUE_STATUS_BEFORE: partial(_previous_queue_status, lake, snapshot_id, frames),
-        put_authority.TABLE: partial(_put_authority_frame, lake, frames),
+        put_authority.TABLE: partial(on_driver, _put_authority_table),
         ORDERED_WORDS: partial(count_ordered_messages, lake),
         losses.TABLE: partial(frame_from_arrow, lake.spark, lost),
-        applications.TABLE: partial(_application_findings_frame, lake, frames),
+        applications.TABLE: partial(on_driver, _application_findings_table),
     }
     if arrow:
         arrow = with_derived_tables(arrow | {losses.TABLE: lost})
@@ -454,8 +446,8 @@ def with_derived_tables(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
         QUEUE_STATUS_BEFORE: tables[QUEUE_STATUS.name].slice(0, 0),
         losses.TABLE: losses.SCHEMA.empty_table(),
         ORDERED_WORDS: ORDERED_SCHEMA.empty_table(),
-        put_authority.TABLE: _put_authority_table(tables[AUTHORITIES.name]),
-        applications.TABLE: application_findings_table(tables.__getitem__),
+        put_authority.TABLE: _put_authority_table(tables.__getitem__),
+        applications.TABLE: _application_findings_table(tables.__getitem__),
         **tables,
     }
 
@@ -466,29 +458,17 @@ def ordered_messages_table(lake: TableSource) -> pa.Table:
         return ORDERED_SCHEMA.empty_table()
     with interpreting(lake.spark):  # one job, because the result is small
         table = to_arrow(count_ordered_messages(lake))
-    keys = [(name, "ascending") for name in table.column_names]
-    return table.cast(ORDERED_SCHEMA).sort_by(keys)
+    return _sort_rows(table.cast(ORDERED_SCHEMA))
 
 
-def _put_authority_table(authorities: pa.Table) -> pa.Table:
+def _put_authority_table(table: losses.ReadTable) -> pa.Table:
     """Return who may put to cluster queues, from the authority records."""
-    grants = put_authority.put_permissions(authorities.to_pylist())
+    grants = put_authority.put_permissions(table(AUTHORITIES.name).to_pylist())
     return pa.Table.from_pylist([grant._asdict() for grant in grants], put_authority.SCHEMA)
 
 
-def _put_authority_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """Return who may put to cluster queues as a DataFrame. It is computed on the driver."""
-    grants = _put_authority_table(to_arrow(frames[AUTHORITIES.name])).to_pylist()
-    return frame_from_rows(
-        lake.spark, [tuple(grant.values()) for grant in grants], put_authority.DDL
-    )
-
-
-def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
-    """Return an Arrow table of the applications that DISPLAY APSTATUS shows as unbalanced.
-
-    `table` returns one of the snapshot's tables by name.
-    """
+def _application_findings_table(table: losses.ReadTable) -> pa.Table:
+    """Return the applications that DISPLAY APSTATUS shows as unbalanced."""
     findings = []
     statuses = table(APPLICATION_STATUS.name).to_pylist()
     if statuses:
@@ -496,12 +476,6 @@ def application_findings_table(table: Callable[[str], pa.Table]) -> pa.Table:
         qmgrs = table(QUEUE_MANAGERS.name).to_pylist()
         findings = applications.find_unbalanced_applications(statuses, channels, qmgrs)
     return pa.Table.from_pylist([finding._asdict() for finding in findings], applications.SCHEMA)
-
-
-def _application_findings_frame(lake: TableSource, frames: Mapping[str, DataFrame]) -> DataFrame:
-    """Return a DataFrame of the applications that DISPLAY APSTATUS shows as unbalanced."""
-    rows = application_findings_table(lambda name: to_arrow(frames[name])).to_pylist()
-    return frame_from_rows(lake.spark, [tuple(row.values()) for row in rows], applications.DDL)
 
 
 def _previous_queue_status(
@@ -514,10 +488,10 @@ def _previous_queue_status(
     Grain: one row per (qmgr, queue).
     """
     catalog = snapshot_catalog(lake)
-    earlier = catalog.fallback_for(catalog.whole(snapshot_id))
+    head = catalog.whole(snapshot_id)
+    earlier = catalog.fallback_for(head)
     rows = lake.read_or_empty(QUEUE_STATUS.name, c.SNAPSHOT_ID, [earlier or ""])
-    has_base = any(row[c.BASE] for row in lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id]))
-    if not has_base:
+    if not head.base:
         return rows
     current = frames[QUEUE_STATUS.name].select(*_SAME_CAPTURE)
     return rows.join(current, list(_SAME_CAPTURE), "left_anti").select(*QUEUE_STATUS.names)
@@ -528,12 +502,9 @@ def _read_snapshot_if_small(
 ) -> dict[str, pa.Table]:
     """Return a snapshot's tables in Arrow; empty if one has more than `max_rows` rows."""
     # Reading a table's files directly saves a Spark job, but is not always possible.
-    read_directly = {}
-    for name in frames:
-        table = lake.few_in_memory(name, c.SNAPSHOT_ID, [snapshot_id], max_rows)
-        if table is not None:
-            read_directly[name] = table
-
+    read_directly = without_nulls(
+        {name: lake.few_in_memory(name, c.SNAPSHOT_ID, [snapshot_id], max_rows) for name in frames}
+    )
     remaining = {name: frames[name] for name in frames if name not in read_directly}
     collected = collect_if_small(remaining, max_rows)
     if remaining and not collected:

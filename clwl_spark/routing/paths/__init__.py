@@ -6,13 +6,13 @@ queue manager to the next, and works out which share of the messages is delivere
 Read these first, in this order:
 
 1. `model.py` has the types: `Put`, `Hop` and `Ending`.
-2. `engine.py` has `Paths`, which takes puts and returns their flows by the next four steps.
+2. `engine.py` has `Paths`, which takes puts and returns their flows by the next four modules.
 3. `put_plans.py` plans a batch of puts.
 4. `hops.py` finds where each route of a plan leads.
-5. `steps.py` decides what becomes of the messages on each route.
-6. `flows.py` adds up the steps of a put, weighted by `visits.py`.
+5. `flow_hops.py` decides what becomes of the messages on each route.
+6. `flows.py` adds up the hops of a put, weighted by `visits.py`.
 
-A step reads the snapshot through `network.py` and `references.py`, and asks:
+A hop reads the snapshot through `network.py` and `references.py`, and asks:
 
 - Does the channel carry the message? `channels.py`, and `connections/` for its definitions.
 - Does the queue take it, and is it read? `queues.py`, `dynamic_queues.py` and `readers.py`.

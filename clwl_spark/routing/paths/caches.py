@@ -6,21 +6,21 @@ Source: SEMANTICS 11, "Stale cluster caches".
 """
 
 import re
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
+from operator import attrgetter
 from typing import Any, Final
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS, OBJECT_TABLES, effective_value
 from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, FailedStep, PlanKind, Reason
+from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, FailedStep, Reason
 from clwl_spark.routing.paths.model import ChannelAnswer, Hop, Obstacle
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.routing.paths.put_plans import PlannedPut, topic_string
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.put_plans import PlannedPut, chosen_name, topic_string
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.default_view import (
     COMPARED,
     NOT_PLACED,
@@ -158,9 +158,7 @@ class StaleRecord:
         to_host = [candidate for candidate in hop.candidates if candidate[c.DEST_QMGR] == self.host]
         if self.kind == "channel":
             return any(candidate[c.CHANNEL] == self.name for candidate in to_host)
-        is_qmgr_alias = hop.plan[c.KIND] == PlanKind.QMGR
-        opened = hop.plan[c.RESOLVED_QMGR] if is_qmgr_alias else hop.plan[c.RESOLVED_OBJECT]
-        return bool(to_host) and opened == self.name
+        return bool(to_host) and chosen_name(hop.plan) == self.name
 
 
 def _parameter(table: str, column: str, value: object) -> str:
@@ -180,10 +178,7 @@ def stale_records(network: Network) -> Mapping[str, Sequence[StaleRecord]]:
         records.sort(
             key=lambda record: (record.holder, record.host, record.name, record.cached[c.CLUSTER])
         )
-        by_holder = defaultdict(list)
-        for record in records:
-            by_holder[record.holder].append(record)
-        return dict(by_holder)
+        return group_by(records, attrgetter("holder"))
 
     # Edited copies of a snapshot share the result, unless they edit one of these tables.
     snapshot = network.snapshot.last_to_edit(*COMPARED, DEFINITIONS.name, CAPTURES.name)
@@ -249,11 +244,8 @@ def stale_inhibition(put: PlannedPut, step: str, name: str) -> StaleRecord | Non
     """Return the record whose outdated PUT(DISABLED) or PUB(DISABLED) fails a put, if any."""
     column = c.PUB_ENABLED if put.is_publication else c.PUT_ENABLED
     if step == FailedStep.CHOICE and put.reason == Reason.CLUSTER_PUT_INHIBITED:
-        chosen = put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
-        hosts = {
-            candidate[c.DEST_QMGR] for candidate in put.candidates if not candidate[c.PUT_ENABLED]
-        }
-        records = _outdated_inhibitions(put, chosen, column)
+        hosts = {row[c.DEST_QMGR] for row in put.candidates if not row[c.PUT_ENABLED]}
+        records = _outdated_inhibitions(put, chosen_name(put.plan), column)
         return next((record for record in records if record.host in hosts), None)
     if step in _AT_OWN_QUEUE and put.reason == Reason.PUT_INHIBITED:
         records = _outdated_inhibitions(put, name, column)
@@ -330,7 +322,11 @@ def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
 
     for row in from_owner:
         if row[c.CLUSTER] == cached[c.CLUSTER]:
-            return _compare_attributes(network, table, cached, row)
+            defined = _as_owner_states(network, table, row)
+            differing = tuple(
+                name for name in COMPARED[table] if _differs(network, table, name, cached, defined)
+            )
+            return StaleRecord(table, cached, defined, differing) if differing else None
     if is_owners_record:
         return None
     if from_owner:
@@ -338,17 +334,6 @@ def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
         return StaleRecord(table, cached, from_owner[0], columns=()) if has_left else None
     is_deleted = _is_deleted(network, kind, host, cached[kind], is_listed=bool(on_host))
     return StaleRecord(table, cached, defined={}, columns=()) if is_deleted else None
-
-
-def _compare_attributes(
-    network: Network, table: str, cached: Row, owners_row: Row
-) -> StaleRecord | None:
-    """Compare a record with the owner's row for the same cluster; None if they agree."""
-    defined = _as_owner_states(network, table, owners_row)
-    columns = tuple(
-        column for column in COMPARED[table] if _differs(network, table, column, cached, defined)
-    )
-    return StaleRecord(table, cached, defined, columns) if columns else None
 
 
 def _shows_its_clusters(network: Network, kind: str, row: Row) -> bool:
@@ -414,11 +399,9 @@ def _connects_differently(network: Network, column: str, cached: Row, defined: R
         return network.cipher(defined) not in (None, cached[column].upper())
     called = addresses_without_default_port(cached[column])
     offered = addresses_without_default_port(defined[column])
-    if not called or not offered:
-        return False
     # MQ fills in a blank host, so only literal addresses can be compared.
     is_literal = all(_ADDRESS.fullmatch(address) for address in (*called, *offered))
-    return is_literal and called != offered
+    return bool(called and offered) and is_literal and called != offered
 
 
 def _owner_shows(network: Network, table: str, column: str, row: Row) -> bool:

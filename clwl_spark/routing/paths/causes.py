@@ -6,9 +6,9 @@ has one function per step. Each looks the object up, and returns what is wrong a
 Source: SEMANTICS 1 (S2, S3), 2, 3, P4, P5.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
@@ -28,8 +28,8 @@ from clwl_spark.mq.vocabulary import (
 from clwl_spark.routing.paths.caches import deleted_objects, stale_inhibition
 from clwl_spark.routing.paths.model import DetailAndFix
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.routing.paths.put_plans import PlannedPut, alter_queue, describe_queue
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.put_plans import PlannedPut, alter_queue, chosen_name, describe_queue
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
@@ -56,19 +56,30 @@ def queues_named(put: PlannedPut, name: str) -> list[Row]:
     return [*defined, *put.index.lookup(QUEUES, c.QUEUE, [name], observer=put.qmgr, any_case=True)]
 
 
+def _instances(put: PlannedPut, name: str) -> list[Row]:
+    return [queue for queue in queues_named(put, name) if queue[c.QUEUE] == name]
+
+
 def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
     """Explain why a put never considers some instances of a queue, and how to fix that.
 
     The instances that come closest to being eligible are first.
     """
     clusters = put.index.clusters(put.qmgr)
-    instances = _unconsidered_instances(put, name, clusters)
+    considered = set()
+    if put.plan[c.KIND] == PlanKind.QUEUE and name == put.name:
+        considered = {candidate[c.DEST_QMGR] for candidate in put.candidates}
+    # The target of an alias may be a second alias, which name resolution skips.
+    considered = considered or set(put.index.hosts(put.qmgr, name))
+    queues = [queue for queue in _instances(put, name) if queue[c.QMGR] not in considered]
+    # Those in the sender's clusters come first, then those in other clusters, then the rest.
+    queues.sort(key=lambda queue: (queue[c.CLUSTER] not in clusters, not queue[c.CLUSTER]))
+    by_host = group_by(queues, itemgetter(c.QMGR))
     # Each lookup scans a table, so fill the cache for all hosts at once.
-    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, instances)
-    hosts_by_reason: dict[DetailAndFix, list[str]] = defaultdict(list)
-    for host, queue in instances.items():
-        first_reason = next(_exclusion_reasons(put, queue, clusters))
-        hosts_by_reason[first_reason].append(host)
+    put.index.lookup(CLUSTER_CHANNELS, c.QMGR, by_host)
+    hosts_by_reason = group_by(
+        by_host, lambda host: next(_exclusion_reasons(put, by_host[host][0], clusters))
+    )
 
     exclusions = []
     for (why, fix), hosts in hosts_by_reason.items():
@@ -76,29 +87,6 @@ def excluded_instances(put: PlannedPut, name: str) -> list[Exclusion]:
         fix_with_hosts = fix.replace(") on the host", f") on {join_names(hosts)}")
         exclusions.append(Exclusion(hosts, why, fix_with_hosts, is_by_name=fix == _LEAVE_BLANK))
     return exclusions
-
-
-def _unconsidered_instances(put: PlannedPut, name: str, clusters: set[str]) -> dict[str, Row]:
-    """Return the instances of a queue that are not candidates of a put, by host.
-
-    Those in the sender's `clusters` come first, then those in other clusters, then the rest.
-    """
-    considered = set()
-    if put.plan[c.KIND] == PlanKind.QUEUE and name == put.name:
-        considered = {candidate[c.DEST_QMGR] for candidate in put.candidates}
-    # The target of an alias may be a second alias, which name resolution skips.
-    if not considered:
-        considered = set(put.index.hosts(put.qmgr, name))
-    queues = [
-        queue
-        for queue in queues_named(put, name)
-        if queue[c.QUEUE] == name and queue[c.QMGR] not in considered
-    ]
-    queues.sort(key=lambda queue: (queue[c.CLUSTER] not in clusters, not queue[c.CLUSTER]))
-    by_host: dict[str, Row] = {}
-    for queue in queues:
-        by_host.setdefault(queue[c.QMGR], queue)
-    return by_host
 
 
 def _exclusion_reasons(put: PlannedPut, queue: Row, clusters: set[str]) -> Iterator[DetailAndFix]:
@@ -124,8 +112,11 @@ def _exclusion_reasons(put: PlannedPut, queue: Row, clusters: set[str]) -> Itera
     sharing_fix = _sharing_fix(put, queue, clusters)
     if not cluster:
         yield "it is not shared in a cluster", sharing_fix
+    why = f"it is shared in cluster {cluster}, while {qmgr} is in {join_names(clusters)}"
     if cluster not in clusters:
-        yield _explain_other_cluster(put, cluster, clusters, sharing_fix)
+        if cluster.upper() in {own.upper() for own in clusters}:
+            yield f"{why} (names are case-sensitive)", sharing_fix
+        yield why, f"share it in a cluster of {qmgr}, or advertise an alias for it on a gateway"
     yield from _resolution_obstacles(put, name)
     if cluster not in put.index.clusters(queue[c.QMGR]):
         yield (
@@ -150,16 +141,6 @@ def _sharing_fix(put: PlannedPut, queue: Row, sender_clusters: set[str]) -> str:
     has_namelist = Network(put.index).attribute(host, "queue", queue[c.QUEUE], "CLUSNL")
     command = alter_queue(queue, CLUSTER=min(common), CLUSNL="" if has_namelist else None)
     return f"{command} on the host"
-
-
-def _explain_other_cluster(
-    put: PlannedPut, cluster: str, sender_clusters: set[str], sharing_fix: str
-) -> DetailAndFix:
-    """Return (why, fix) for a queue instance shared in a cluster that the sender is not in."""
-    why = f"it is shared in cluster {cluster}, while {put.qmgr} is in {join_names(sender_clusters)}"
-    if cluster.upper() in {name.upper() for name in sender_clusters}:
-        return f"{why} (names are case-sensitive)", sharing_fix
-    return why, f"share it in a cluster of {put.qmgr}, or advertise an alias for it on a gateway"
 
 
 def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[DetailAndFix]:
@@ -400,11 +381,8 @@ def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAnd
         )
     alias_hosts = [
         queue[c.QMGR]
-        for queue in queues_named(put, name)
-        if queue[c.QUEUE] == name
-        and queue[c.QMGR] != put.qmgr
-        and queue[c.QTYPE] == QueueType.QREMOTE
-        and not queue[c.RNAME]
+        for queue in _instances(put, name)
+        if queue[c.QMGR] != put.qmgr and queue[c.QTYPE] == QueueType.QREMOTE and not queue[c.RNAME]
     ]
     if alias_hosts:
         hosts = join_names(alias_hosts)
@@ -504,11 +482,6 @@ def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
     return text, f"{commands.alter('TOPIC', name, PUB=True)} on {hosts}"
 
 
-def _chosen_name(put: PlannedPut) -> str:
-    """Return the name of the cluster queue, topic or queue manager that a put is balanced over."""
-    return put.named_qmgr if put.plan[c.KIND] == PlanKind.QMGR else put.name
-
-
 def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
     """Return (problem, fix) for a put that the cluster workload algorithm finds no route for."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED:
@@ -518,16 +491,11 @@ def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
             "the cluster workload exit eliminated every destination",
             "change the exit to keep at least one candidate",
         )
-    name = _chosen_name(put)
-    instances = [queue for queue in queues_named(put, name) if queue[c.QUEUE] == name]
+    name = chosen_name(put.plan)
     clusters = put.index.clusters(put.qmgr)
-    hosts = (
-        join_names(queue[c.QMGR] for queue in instances if queue[c.CLUSTER] in clusters)
-        or "its hosts"
-    )
-    shared = (
-        join_names(clusters.intersection(queue[c.CLUSTER] for queue in instances)) or "the cluster"
-    )
+    instances = [queue for queue in _instances(put, name) if queue[c.CLUSTER] in clusters]
+    hosts = join_names(queue[c.QMGR] for queue in instances) or "its hosts"
+    shared = join_names(queue[c.CLUSTER] for queue in instances) or "the cluster"
     return (
         f"{put.qmgr} knows no CLUSRCVR channel of {hosts} in {shared}, where {name} is shared",
         f"define a CLUSRCVR in {shared} on {hosts}, or ingest it if it exists",
@@ -538,7 +506,7 @@ def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
     """Explain a put whose remaining cluster instances are all put-disabled."""
     disabled_hosts = _put_disabled_hosts(put)
     keyword = "PUB" if put.is_publication else "PUT"
-    name = _chosen_name(put)
+    name = chosen_name(put.plan)
     text = f"{name} has {keyword}(DISABLED) on {join_names(disabled_hosts)}"
 
     first_host = min(disabled_hosts, default="")

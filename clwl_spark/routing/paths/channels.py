@@ -138,7 +138,7 @@ class _ChannelState(NamedTuple):
     @property
     def is_down(self) -> bool:
         """Whether the sending end has a status in which messages wait, such as RETRYING."""
-        return _status_tier(self.status) >= TIER_OF_WAITING
+        return status_tier(self.status) >= TIER_OF_WAITING
 
 
 @cached_per_network
@@ -150,12 +150,10 @@ def cluster_crossing(
     A blank status is looked up, because a bound route need not be among a plan's candidates.
     With `is_queued`, the transmission queue has accepted the message already.
     """
-    status = status or _cluster_sender_status(network, link)
-    receiving = [
-        row
-        for row in network.rows(CHANNEL_STATUS, link.dest, c.CHANNEL, link.channel)
-        if row[c.CHLTYPE] == ChannelType.CLUSRCVR and row[c.REMOTE_QMGR] in ("", link.qmgr)
-    ]
+    if not status:
+        sending = _cluster_statuses(network, link.qmgr, link, ChannelType.CLUSSDR, link.dest)
+        status = min((row[c.STATUS] for row in sending), key=status_tier, default=DEFAULT_STATUS)
+    receiving = _cluster_statuses(network, link.dest, link, ChannelType.CLUSRCVR, link.qmgr)
     check = _check_cluster_channel(network, link, status)
     state = _ChannelState(is_cluster_channel=True, status=status, receiving=receiving, check=check)
     problems = list(_stoppages(network, link, state))
@@ -170,14 +168,13 @@ def cluster_crossing(
     return crossing._replace(check=check)
 
 
-def _cluster_sender_status(network: Network, link: Link) -> str:
-    """Return the best status that the sender shows for a cluster channel."""
-    statuses = [
-        row[c.STATUS]
-        for row in network.rows(CHANNEL_STATUS, link.qmgr, c.CHANNEL, link.channel)
-        if row[c.CHLTYPE] == ChannelType.CLUSSDR and row[c.REMOTE_QMGR] in ("", link.dest)
+def _cluster_statuses(
+    network: Network, qmgr: str, link: Link, chltype: ChannelType, partner: str
+) -> list[Row]:
+    rows = network.rows(CHANNEL_STATUS, qmgr, c.CHANNEL, link.channel)
+    return [
+        row for row in rows if row[c.CHLTYPE] == chltype and row[c.REMOTE_QMGR] in ("", partner)
     ]
-    return min(statuses, key=_status_tier, default=DEFAULT_STATUS)
 
 
 def _check_cluster_channel(network: Network, link: Link, status: str) -> ChannelCheck:
@@ -202,7 +199,13 @@ def sender_crossing(
     network: Network, qmgr: str, xmitq: str, dest: str, length: int, *, is_queued: bool = False
 ) -> Crossing:
     """Return what happens to a message on a transmission queue's SDR or SVR channel."""
-    senders = network.senders(qmgr, xmitq) or _senders_known_by_status(network, qmgr, xmitq)
+    # Where definitions may be missing, a status can show the queue's channels.
+    senders = network.senders(qmgr, xmitq) or [
+        status
+        for host in network.snapshot.hosts(qmgr, xmitq)
+        if not network.has_all_channels(host)
+        for status in network.rows(MESSAGE_CHANNEL_STATUS, host, c.XMITQ, xmitq)
+    ]
     if not senders:
         link = Link(qmgr, xmitq, channel="", dest=dest)
         problems = list(_stoppages(network, link, _ChannelState(is_cluster_channel=False)))
@@ -218,16 +221,6 @@ def sender_crossing(
         crossings,
         key=lambda crossing: (bool(crossing.wait), bool(crossing.failure), bool(crossing.doubts)),
     )
-
-
-def _senders_known_by_status(network: Network, qmgr: str, xmitq: str) -> list[Row]:
-    """Return the status rows that show an XMITQ's channels, where definitions may be missing."""
-    return [
-        status
-        for host in network.snapshot.hosts(qmgr, xmitq)
-        if not network.has_all_channels(host)
-        for status in network.rows(MESSAGE_CHANNEL_STATUS, host, c.XMITQ, xmitq)
-    ]
 
 
 def _possible_holders(network: Network, xmitq: str, senders: Sequence[Row]) -> Sequence[Row]:
@@ -256,9 +249,11 @@ def _cross_sender(
     if link.dest in network.snapshot.groups:
         receiving_members = network.other_ends(link.qmgr, link.xmitq, link.dest)
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
+    rows = network.channel_statuses(link.qmgr, link.channel)
+    status = min((row[c.STATUS] or "" for row in rows), key=status_tier, default="INACTIVE")
     state = _ChannelState(
         is_cluster_channel=False,
-        status=_sender_status(network, link),
+        status="STOPPED" if (link.qmgr, link.channel) in network.stopped else status,
         receiving=_receiver_statuses(network, link, receiving_members or [link.dest]),
         check=check,
     )
@@ -270,14 +265,6 @@ def _cross_sender(
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
     crossing = _crossing(network, link, [sender, receiver], problems, length, is_queued=is_queued)
     return crossing._replace(check=check)
-
-
-def _sender_status(network: Network, link: Link) -> str:
-    """Return the best status of a sender or server channel, or STOPPED during its outage."""
-    if (link.qmgr, link.channel) in network.stopped:
-        return "STOPPED"
-    rows = network.channel_statuses(link.qmgr, link.channel)
-    return min((row[c.STATUS] or "" for row in rows), key=_status_tier, default="INACTIVE")
 
 
 def _receiver_statuses(network: Network, link: Link, receivers: Sequence[str]) -> list[Row]:
@@ -324,7 +311,7 @@ def _other_receiver_doubts(network: Network, link: Link, check: ChannelCheck) ->
                 yield link.doubt("GROUP_MEMBER", link.channel, member, (text, obstacle.fix))
 
 
-def _status_tier(status: str) -> int:
+def status_tier(status: str) -> int:
     """Return how workload balancing ranks a channel status: 1 is best, and is used if unknown."""
     return STATUS_TIERS.get(status, 1)
 
@@ -333,7 +320,7 @@ def is_stalled(status: Row) -> bool:
     """Return whether a channel is not down, but does not seem to move its messages."""
     backlog = status[c.BACKLOG] or 0
     suspicious_backlog = _LONG_BACKLOG if status[c.STATUS] == "RUNNING" else 1
-    return backlog >= suspicious_backlog and _status_tier(status[c.STATUS]) < TIER_OF_WAITING
+    return backlog >= suspicious_backlog and status_tier(status[c.STATUS]) < TIER_OF_WAITING
 
 
 def _stoppages(network: Network, link: Link, state: _ChannelState) -> Iterator[Ending]:

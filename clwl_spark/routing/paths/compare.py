@@ -1,22 +1,29 @@
 """Compare flows before and after a change. Only new harm counts; old problems are listed apart."""
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import chain
+from operator import attrgetter
 from typing import Final
 
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Disposition, FailedStep
-from clwl_spark.routing.paths.flows import Endings, Flow
-from clwl_spark.routing.paths.model import Ending, Put
+from clwl_spark.routing.paths.flows import Endings, Flow, share_with
+from clwl_spark.routing.paths.model import Ending, Put, sum_shares
 from clwl_spark.routing.paths.subscriptions import Subscription
-from clwl_spark.routing.paths.verdicts import Assessment, Verdict, describe_assumptions
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.verdicts import (
+    Assessment,
+    Verdict,
+    describe_assumptions,
+    describe_unread,
+)
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.tables import columns as c
 
 SHARE_TOLERANCE: Final = 1e-9
 """Shares that differ by no more than this count as equal."""
+_FOR_SUBSCRIBERS: Final = frozenset(Disposition) - {Disposition.NO_SUBSCRIBER}
 
 
 @dataclass(frozen=True)
@@ -86,8 +93,9 @@ class FlowChange:
 
     def _is_worse(self, old: Endings, new: Endings) -> bool:
         """Return whether more messages fail or block with the `new` endings than with the `old`."""
-        fails_more = _harmful_share(new) > _harmful_share(old) + SHARE_TOLERANCE
-        blocks_more = _blocking_share(new) > _blocking_share(old) + SHARE_TOLERANCE
+        fails_more = sum(_harmful(new).values()) > sum(_harmful(old).values()) + SHARE_TOLERANCE
+        blocking = Disposition.BLOCKING
+        blocks_more = share_with(new, blocking) > share_with(old, blocking) + SHARE_TOLERANCE
         # One subscriber's gain does not make up for another's loss.
         subscriber_loses = self.after.is_publication and any(
             ending.has_arrived for ending in _losses(old, new)
@@ -101,11 +109,15 @@ class FlowChange:
         if not old.is_publication:
             return {}
         # If a new destination takes over, the copies are diverted and not lost.
-        has_fewer_copies = _copy_count(new) < _copy_count(old) - SHARE_TOLERANCE
-        has_fewer_destinations = new.eventual.keys() < old.eventual.keys() and subscriptions(
-            old
-        ) != subscriptions(new)
-        if not has_fewer_copies and not has_fewer_destinations:
+        old_copies = share_with(old.eventual, *_FOR_SUBSCRIBERS)
+        has_fewer_copies = (
+            share_with(new.eventual, *_FOR_SUBSCRIBERS) < old_copies - SHARE_TOLERANCE
+        )
+        has_fewer_destinations = new.eventual.keys() < old.eventual.keys()
+        if not (
+            has_fewer_copies
+            or (has_fewer_destinations and subscriptions(old) != subscriptions(new))
+        ):
             return {}
 
         reached = {hop.place.qmgr for hop in new.hops if not hop.plan[c.REASON]}
@@ -144,8 +156,7 @@ class FlowChange:
     @property
     def old_problems(self) -> dict[Ending, float]:
         """The put's delivery failures that remain after the change, but are not caused by it."""
-        failures = _harmful(self.after.problems)
-        return {ending: share for ending, share in failures.items() if ending not in self.new_harm}
+        return without_keys(_harmful(self.after.problems), self.new_harm)
 
     @property
     def repaired(self) -> dict[Ending, float]:
@@ -178,15 +189,6 @@ def subscriptions(flow: Flow) -> set[Subscription]:
     }
 
 
-def _copy_count(flow: Flow) -> float:
-    """Return how many copies of a publication are meant for subscribers, arriving or not."""
-    return sum(
-        share
-        for ending, share in flow.eventual.items()
-        if ending.disposition != Disposition.NO_SUBSCRIBER
-    )
-
-
 def _no_copy(earlier: Ending, cause: str, fix: str) -> Ending:
     """Build the ending for a destination that no longer gets a copy."""
     qmgr = earlier.qmgr
@@ -207,8 +209,7 @@ def _path_key(flow: Flow) -> list[object]:
     """Return a put's resolved names, routes and channels, in a form comparable across snapshots."""
     blank_ids = {c.SNAPSHOT_ID: "", c.PLAN_ID: 0}
     rows = [row | blank_ids for hop in flow.hops for row in (hop.plan, *hop.candidates)]
-    links = [crossing.link for crossing in flow.crossings]
-    return [*rows, *links]
+    return [*rows, *flow.links]
 
 
 def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
@@ -230,22 +231,10 @@ def _harmful(endings: Endings) -> dict[Ending, float]:
     return {ending: share for ending, share in endings.items() if ending.is_harm}
 
 
-def _harmful_share(endings: Endings) -> float:
-    """Return the share of a put's messages that are known not to reach their reader."""
-    return sum(share for ending, share in endings.items() if ending.is_harm)
-
-
 def _readable_share(endings: Endings) -> float:
     """Return the share of the messages that arrive where an application can get them."""
     return sum(
         share for ending, share in endings.items() if ending.has_arrived and not ending.is_harm
-    )
-
-
-def _blocking_share(endings: Endings) -> float:
-    """Return the share of the messages that block a channel."""
-    return sum(
-        share for ending, share in endings.items() if ending.disposition == Disposition.BLOCKING
     )
 
 
@@ -343,25 +332,28 @@ class FlowComparison:
 
     def _describe_harmless(self) -> str:
         """Return the summary of a change that stops no messages."""
-        text = "no messages stop arriving"
-        unread = [
-            f"{ending.queue} on {ending.qmgr}"
-            for change in self.changes
-            for ending in change.newly_unread
-        ]
-        if unread:
-            text += f", but nothing reads {join_names(unread)}"
+        unread = chain.from_iterable(change.newly_unread for change in self.changes)
+        text = f"no messages stop arriving{describe_unread(unread)}"
         count = len({impact.ending.root_cause for impact in self.old_problems})
         if count:
-            text += f"; {count:,} earlier {'problem remains' if count == 1 else 'problems remain'}"
+            text += f"; {counted(count, 'earlier problem remains', 'earlier problems remain')}"
         return f"{text}."
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
         """Count the messages delivered, refused and so on, as (before, after) the change."""
-        before = _count_messages((change.before, change.messages) for change in self.changes)
-        after = _count_messages((change.after, change.messages) for change in self.changes)
+        before, after = (
+            sum_shares(
+                (ending.disposition, share * change.messages)
+                for change in self.changes
+                for ending, share in side(change).endings.items()
+            )
+            for side in (attrgetter("before"), attrgetter("after"))
+        )
         return {
-            disposition: (before.get(disposition, 0.0), after.get(disposition, 0.0))
+            disposition: (
+                round(before.get(disposition, 0.0), 6),
+                round(after.get(disposition, 0.0), 6),
+            )
             for disposition in Disposition
             if disposition in before or disposition in after
         }
@@ -391,15 +383,6 @@ def _describe_worst_impact(impacts: Sequence[EndingImpact]) -> str:
     if ending.is_unknown:
         return f"cannot confirm that {messages} arrive: {ending.detail}{extent}."
     return f"{messages} are {ending.phrase}: {ending.detail}{extent}."
-
-
-def _count_messages(flows: Iterable[tuple[Flow, float]]) -> dict[Disposition, float]:
-    """Count messages by disposition, given flows and the number of messages in each."""
-    counts: dict[Disposition, float] = defaultdict(float)
-    for flow, messages in flows:
-        for ending, share in flow.endings.items():
-            counts[ending.disposition] += share * messages
-    return {disposition: round(count, 6) for disposition, count in counts.items()}
 
 
 def compare_flows(

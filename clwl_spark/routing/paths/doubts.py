@@ -6,7 +6,7 @@ Source: SEMANTICS 11.
 """
 
 from collections.abc import Iterator
-from typing import NamedTuple
+from functools import partial
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS
@@ -112,11 +112,8 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     repositories = {(row[c.QMGR], row[c.CLUSTER]) for row in repository_receivers(network.snapshot)}
     for record in records:
         cluster = record.cached[c.CLUSTER]
-        is_offered = (
-            record.holder,
-            cluster,
-        ) in repositories and cluster in network.snapshot.clusters(qmgr)
-        if is_offered and record.host != qmgr:
+        is_offered = (record.holder, cluster) in repositories
+        if is_offered and cluster in network.snapshot.clusters(qmgr) and record.host != qmgr:
             text = (
                 f"full repository {record.holder} still lists {record.name} on {record.host}, "
                 "which does not define it"
@@ -210,10 +207,9 @@ def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     name = plan[c.RESOLVED_OBJECT] if object_qmgr == group else object_qmgr
     if name in members:
         return
+    handling_on = partial(_handling_on, network, hop, name=name)
     for member in other_members:
-        if _handling_on(network, hop, member, name) != _handling_on(
-            network, hop, traced_member, name
-        ):
+        if handling_on(member) != handling_on(traced_member):
             text = (
                 f"any member of {group} can receive these messages, but {member} does not handle "
                 f"{name} as {traced_member} does"
@@ -222,24 +218,15 @@ def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             yield unknown_ending(member, "GROUP_MEMBER", name, text, fix)
 
 
-class _Handling(NamedTuple):
-    """What a definition does with a message, in a form that is comparable between members."""
-
-    is_put_enabled: bool
-    remote_name: str
-    remote_qmgr: str
-    is_harmful: bool
-
-
-def _handling_on(network: Network, hop: Hop, member: str, name: str) -> list[_Handling | None]:
+def _handling_on(network: Network, hop: Hop, member: str, name: str) -> list[object]:
     """Return what a member's definition of a name, and the next one, do; None if it is missing."""
 
-    def handling(queue: Row) -> _Handling | None:
+    def handling(queue: Row) -> object:
         if not queue:
             return None
         remote_qmgr = "" if queue[c.RQMNAME] == member else queue[c.RQMNAME]
         ending = delivery_ending(network, member, queue[c.QUEUE], hop.place.length)
-        return _Handling(queue[c.PUT_ENABLED], queue[c.RNAME], remote_qmgr, ending.is_harm)
+        return queue[c.PUT_ENABLED], queue[c.RNAME], remote_qmgr, ending.is_harm
 
     first = network.queue(member, name)
     second = network.queue(member, first.get(c.TARGET) or hop.plan[c.RESOLVED_OBJECT])

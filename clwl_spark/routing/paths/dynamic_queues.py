@@ -20,7 +20,11 @@ _FIX: Final = "send nonpersistent messages, or create the queue from a model wit
 @cached_per_network
 def persistence_problem(network: Network, qmgr: str) -> Ending | None:
     """Return the refusal, or the doubt, for a persistent message to one of its dynamic queues."""
-    models = _application_models(network, qmgr)
+    models = [
+        row[c.QUEUE]
+        for row in network.rows(QUEUES, qmgr, c.QTYPE, QueueType.QMODEL.value)
+        if row[c.QUEUE].startswith(_FOR_APPLICATIONS) or not row[c.QUEUE].startswith("SYSTEM.")
+    ]
     temporary = [
         model
         for model in models
@@ -39,13 +43,3 @@ def persistence_problem(network: Network, qmgr: str) -> Ending | None:
         )
     text += ", but the application may use another model"
     return unknown_ending(qmgr, cause, temporary[0], text, f"unless it does, {_FIX}")
-
-
-def _application_models(network: Network, qmgr: str) -> list[str]:
-    """Return the names of the model queues from which applications can create dynamic queues."""
-    names = (row[c.QUEUE] for row in network.rows(QUEUES, qmgr, c.QTYPE, QueueType.QMODEL.value))
-    return [
-        name
-        for name in names
-        if name.startswith(_FOR_APPLICATIONS) or not name.startswith("SYSTEM.")
-    ]

@@ -27,7 +27,7 @@ from clwl_spark.routing.paths.flow_hops import FlowHop, evaluate_hop, publicatio
 from clwl_spark.routing.paths.flows import Flow, build_flow
 from clwl_spark.routing.paths.hops import build_hop
 from clwl_spark.routing.paths.later_hops import with_later_hops
-from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Hop, Put
+from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Hop, Put, sum_shares
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests, topic_string
 from clwl_spark.routing.paths.queues import channel_fallback
@@ -89,14 +89,12 @@ class Paths:
 
     def streams(self, flow: Flow) -> list[tuple[Put, float]]:
         """Return the puts to STREAMQs that a put's delivered messages cause, with shares."""
-        copies = []
-        for ending, share in flow.endings.items():
-            if not ending.has_arrived:
-                continue
-            stream_queue = self.network.queue(ending.qmgr, ending.queue).get(c.STREAMQ)
-            if stream_queue:
-                copies.append((Put(ending.qmgr, stream_queue, length=flow.put.length), share))
-        return copies
+        return [
+            (Put(ending.qmgr, streamq, length=flow.put.length), share)
+            for ending, share in flow.endings.items()
+            if ending.has_arrived
+            and (streamq := self.network.queue(ending.qmgr, ending.queue).get(c.STREAMQ))
+        ]
 
     def each_flow(self, puts: Iterable[Put]) -> Iterator[Flow]:
         """Yield the flows of many puts, in batches that are not cached, to bound memory."""
@@ -153,11 +151,11 @@ class Paths:
         if not qmgr and alias.get(c.QTYPE) == QueueType.QREMOTE and alias[c.RNAME]:
             queue = alias[c.RNAME]
             qmgr = alias[c.RQMNAME]
-        shares: dict[Put, float] = defaultdict(float)
-        for ending, share in flow.eventual.items():
-            if ending.has_arrived:
-                shares[Put(ending.qmgr, queue, qmgr or flow.put.qmgr)] += share
-        return dict(shares)
+        return sum_shares(
+            (Put(ending.qmgr, queue, qmgr or flow.put.qmgr), share)
+            for ending, share in flow.eventual.items()
+            if ending.has_arrived
+        )
 
     def explore(self, puts: Iterable[Put], most_hops: int = MAX_HOPS) -> None:
         """Compute and cache the hops of these puts, and of every later hop that they reach.
@@ -204,10 +202,12 @@ class Paths:
         )
 
         has_exit = self.rule_set.exit_function is not None
-        flow_hops = (
-            evaluate_hop(network, hop, self.subscribers, has_exit=has_exit) for hop in hops
-        )
-        return [self._with_dynamic_queue(flow_hop) for flow_hop in flow_hops]
+        return [
+            self._with_dynamic_queue(
+                evaluate_hop(network, hop, self.subscribers, has_exit=has_exit)
+            )
+            for hop in hops
+        ]
 
     def _with_dynamic_queue(self, flow_hop: FlowHop) -> FlowHop:
         """Report a delivery to an assumed dynamic queue under its pattern, such as `AMQ.*`."""
@@ -260,7 +260,11 @@ class Paths:
     def match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
         """Find and cache the subscriptions that get each publication."""
         if self.head:
-            self._copy_subscribers(self.head, arrivals)
+            head_id = self.head.network.snapshot_id
+            in_head = {arrival: replace(arrival, snapshot_id=head_id) for arrival in arrivals}
+            self.head.match_subscriptions(in_head.values())
+            for arrival, same in in_head.items():
+                self.subscribers[arrival] = self.head.subscribers[same]
             return
 
         # The query is slow, and most publishers have no local subscriber.
@@ -280,14 +284,6 @@ class Paths:
         matched = find_subscribers(unmatched, snapshot.topology_for(requests), keep_lazy)
         for arrival in unmatched:
             self.subscribers[arrival] = matched.get(arrival, [])
-
-    def _copy_subscribers(self, source: "Paths", arrivals: Collection[Arrival]) -> None:
-        """Match publications in a snapshot with the same subscriptions, and cache them here."""
-        snapshot_id = source.network.snapshot_id
-        in_source = {arrival: replace(arrival, snapshot_id=snapshot_id) for arrival in arrivals}
-        source.match_subscriptions(in_source.values())
-        for arrival, source_arrival in in_source.items():
-            self.subscribers[arrival] = source.subscribers[source_arrival]
 
 
 def _endings_of_copies(
@@ -312,7 +308,7 @@ def _persistence_matters(put: Put, flow: Flow, networks: Sequence[Network]) -> b
         return any(ending.is_on_dynamic_queue for ending in flow.eventual)
 
     # A nonpersistent message is discarded where a persistent one blocks its channel.
-    links = {crossing.link for crossing in flow.crossings}
+    links = set(flow.links)
     cannot_dead_letter = any(
         channel_fallback(network, link.dest, link.channel, 0).consequence
         for network in networks

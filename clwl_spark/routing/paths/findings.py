@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.routing.paths.verdicts import Verdict
 
@@ -321,10 +322,10 @@ class Finding:
     @property
     def counts(self) -> dict[str, int]:
         """How many messages, flows and log entries this fault affects, by the keys of `_UNITS`."""
-        counted = self.counted or self.flows
+        flows = self.counted or self.flows
         return {
-            "recorded_messages": self.recorded or round(sum(flow.messages for flow in counted)),
-            "estimated_messages": round(sum(flow.estimated for flow in counted)),
+            "recorded_messages": self.recorded or round(sum(flow.messages for flow in flows)),
+            "estimated_messages": round(sum(flow.estimated for flow in flows)),
             "undelivered_messages": self.held,
             "flows": len(self.flows),
             "log_entries": self.entries,
@@ -333,12 +334,7 @@ class Finding:
     @property
     def sizes(self) -> list[str]:
         """How much this fault affects, as phrases for display such as "3 log entries"."""
-        phrases = []
-        for unit, count in self.counts.items():
-            singular, plural = _UNITS[unit]
-            if count:
-                phrases.append(f"{count:,} {singular if count == 1 else plural}")
-        return phrases
+        return [counted(count, *_UNITS[unit]) for unit, count in self.counts.items() if count]
 
     @property
     def messages(self) -> int:
@@ -460,7 +456,14 @@ def _group_by_cause(findings: Iterable[Finding]) -> list[_Group]:
     )
     for finding in deepest_first:
         related = (group for subject in finding.subjects for group in by_subject[subject])
-        group = next((group for group in related if _absorbs(group[0], finding)), None)
+        group = next(
+            (
+                group
+                for group in related
+                if group[0].depth > finding.depth or group[0].kind == finding.kind
+            ),
+            None,
+        )
         if group is None:
             group = []
             groups.append(group)
@@ -470,10 +473,6 @@ def _group_by_cause(findings: Iterable[Finding]) -> list[_Group]:
             if all(other[0].kind != group[0].kind for other in by_subject[subject]):
                 by_subject[subject].append(group)
     return groups
-
-
-def _absorbs(cause: Finding, other: Finding) -> bool:
-    return cause.depth > other.depth or cause.kind == other.kind
 
 
 def _combined_flows(
@@ -509,54 +508,41 @@ def _merge_group(group: _Group) -> Finding:
         (finding for finding in group if finding.impact != Impact.DIVERTED), ended
     )
 
-    summary = cause.summary + _describe_other_objects(group)
-    counted = ended
+    summary = cause.summary
+    same_kind = [finding for finding in absorbed if finding.kind == cause.kind]
+    if others := {finding.name for finding in same_kind} - {cause.name}:
+        summary += f" This also concerns {join_names(others)}."
+    counted_flows = ended
     if impact == Impact.HARM:
-        summary += _describe_diverted(flows, failing)
-        counted = ended or tuple(failing)
+        counted_flows = ended or tuple(failing)
+        affected = round(sum(flow.messages for flow in flows))
+        lost = round(sum(flow.messages for flow in failing))
+        if 0 < lost < affected:
+            summary += (
+                f" It also diverts {affected - lost:,} of the recorded messages to other instances."
+            )
+    # Findings of different kinds may see the same undelivered messages.
+    held: Counter[str] = Counter()
+    for finding in group:
+        held[finding.kind] += finding.held
     lasting_fixes = dict.fromkeys(
         finding.lasting for finding in group if finding.lasting not in cause.fix
     )
-    also_on = {finding.qmgr for finding in absorbed if finding.kind == cause.kind}
+    also_on = {finding.qmgr for finding in same_kind}
     also_on.update(qmgr for finding in group for qmgr in finding.also_on)
     return replace(
         cause,
         fix=" ".join([cause.fix, *lasting_fixes]),
         summary=summary,
         impact=impact,
-        counted=counted,
+        counted=counted_flows,
         root_causes=frozenset(stored for finding in group for stored in finding.root_causes),
         evidence=tuple(dict.fromkeys(line for finding in group for line in finding.evidence)),
         flows=tuple(flows),
-        held=_held_messages(group),
+        held=max(held.values()),
         entries=sum(finding.entries for finding in group),
         also_on=frozenset(also_on),
     )
-
-
-def _describe_other_objects(group: _Group) -> str:
-    """Return a further sentence on the other objects with the cause's kind of fault, or ''."""
-    cause = group[0]
-    names = {finding.name for finding in group if finding.kind == cause.kind} - {cause.name}
-    others = join_names(names)
-    return f" This also concerns {others}." if others else ""
-
-
-def _describe_diverted(flows: Iterable[AffectedFlow], failing: Iterable[AffectedFlow]) -> str:
-    """Return a further sentence if some of the affected messages only take other routes, or ''."""
-    affected = round(sum(flow.messages for flow in flows))
-    lost = round(sum(flow.messages for flow in failing))
-    if 0 < lost < affected:
-        return f" It also diverts {affected - lost:,} of the recorded messages to other instances."
-    return ""
-
-
-def _held_messages(group: _Group) -> int:
-    """Count the messages seen undelivered. Findings of different kinds may see the same ones."""
-    by_kind: Counter[str] = Counter()
-    for finding in group:
-        by_kind[finding.kind] += finding.held
-    return max(by_kind.values())
 
 
 def evidence_in(row: Mapping[str, Any], text: str) -> tuple[Evidence, ...]:

@@ -88,6 +88,10 @@ class FlowHop:
         return [transfer.crossing for transfer in self.transfers if transfer.crossing]
 
     @property
+    def links(self) -> list[Link]:
+        return [crossing.link for crossing in self.crossings]
+
+    @property
     def next_puts(self) -> list[Put]:
         """The puts that channels and subscriptions make after this hop, even if now blocked."""
         copies = [
@@ -124,9 +128,8 @@ def evaluate_hop(
     if hop.place.qmgr in arrivals:
         transfers += _publish_locally(network, hop, arrivals[hop.place.qmgr], subscribers)
     transfers += _follow_branches(network, hop, arrivals, subscribers)
-    for transfer in transfers:
-        if transfer.crossing:
-            doubts += transfer.crossing.doubts
+    for crossing in FlowHop(hop, transfers).crossings:
+        doubts += crossing.doubts
     return FlowHop(hop, transfers, doubts)
 
 
@@ -154,7 +157,10 @@ def _publish_locally(
         return
     every_message = Transfer(share=1.0, branch=None)
     yield from _fan_out(network, hop, every_message, arrival, subscribers.get(arrival, ()))
-    yield from _forward_from_topic_host(network, hop, arrival)
+    if is_forwarded_by_own_host(network, hop, arrival):
+        # The application's own put is local, so the copies are routed as if the topic host had
+        # received it.
+        yield Transfer(1.0, None, to=hop.place.published(arrival.qmgr, arrival.topic))
 
 
 def _follow_branches(
@@ -218,12 +224,10 @@ def _branch_ending(
 ) -> Ending | None:
     """Return how messages end on a route that leads to no further put; None at a topic."""
     end = branch.end
-    if end is None:
+    if end is None or end.end == End.TOPIC:
         return None
     if end.reason:
         return failed_put_ending(network, hop, branch.route)
-    if end.end == End.TOPIC:
-        return None
     if crossing:
         return _ending_outside_snapshot(network, end, crossing.link)
     return delivery_ending(network, end.qmgr, end.object_name, hop.place.length)
@@ -273,21 +277,3 @@ def _fan_out(
         else:
             ending = managed_queue_ending(network, arrival, subscription, channel, length)
             yield copy._replace(ending=ending)
-
-
-def _forward_from_topic_host(network: Network, hop: Hop, arrival: Arrival) -> Iterator[Transfer]:
-    """Yield the extra put with which a topic host forwards a local publication to the cluster.
-
-    The application's own put is local, so the copies are routed as if the host had received it.
-    """
-    if is_forwarded_by_own_host(network, hop, arrival):
-        qmgr = arrival.qmgr
-        put = Put(
-            qmgr,
-            arrival.topic,
-            qmgr,
-            Via.CLUSTER.value,
-            ObjectType.TOPIC.value,
-            length=hop.place.length,
-        )
-        yield Transfer(share=1.0, branch=None, to=put)

@@ -6,7 +6,6 @@ weighted by how often a message gets there.
 Source: SEMANTICS 11.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
@@ -17,7 +16,7 @@ from clwl_spark.mq.vocabulary import (
     Persistence,
     Via,
 )
-from clwl_spark.routing.paths.channels import Crossing
+from clwl_spark.routing.paths.channels import Crossing, Link
 from clwl_spark.routing.paths.flow_hops import FlowHop, Transfer
 from clwl_spark.routing.paths.model import (
     Ending,
@@ -26,6 +25,7 @@ from clwl_spark.routing.paths.model import (
     fault_key,
     rank_endings,
     refused_ending,
+    sum_shares,
     unknown_ending,
 )
 from clwl_spark.routing.paths.network import Network
@@ -68,6 +68,10 @@ class Flow:
         return [crossing for flow_hop in self.flow_hops for crossing in flow_hop.crossings]
 
     @property
+    def links(self) -> list[Link]:
+        return [crossing.link for crossing in self.crossings]
+
+    @property
     def is_publication(self) -> bool:
         """Whether the put reaches a topic at some hop, so that shares count subscribers' copies."""
         return any(topic_string(flow_hop.hop.plan) is not None for flow_hop in self.flow_hops)
@@ -101,10 +105,7 @@ class Flow:
 
         For a publication, it is the number of subscribers' copies.
         """
-        return sum(
-            (share for ending, share in self.endings.items() if ending.disposition in dispositions),
-            0.0,
-        )
+        return share_with(self.endings, *dispositions)
 
     def path_to(self, ending: Ending) -> list[Hop]:
         """Return the hops of a shortest path from the put to where some of its messages end.
@@ -139,6 +140,10 @@ class Flow:
             ],
             "doubts": [doubt.to_json() for doubt in doubts],
         }
+
+
+def share_with(endings: Endings, *dispositions: Disposition) -> float:
+    return sum((share for end, share in endings.items() if end.disposition in dispositions), 0.0)
 
 
 def _is_origin_of(flow_hop: FlowHop, ending: Ending) -> bool:
@@ -187,7 +192,11 @@ def build_flow(
     shares = chain(
         _first_put_refusals(network, put, flow_hops[put]),
         _endings_on_routes(reached, expected.visits, waits=waits),
-        _endings_in_loops(list(reached), expected.loops),
+        (
+            (_loop_ending(list(reached), loop), loop.share)
+            for loop in expected.loops
+            if loop.is_closed
+        ),
     )
     endings = _total_endings(network, put, shares)
 
@@ -227,33 +236,18 @@ def _endings_on_routes(
                 yield ending, transfer_share * share
 
 
-def _endings_in_loops(puts: Sequence[Put], loops: Iterable[Loop]) -> Iterator[tuple[Ending, float]]:
-    """Yield an ending for each loop that messages never leave, with the share that enters it."""
-    for loop in loops:
-        if loop.is_closed:
-            yield _loop_ending([puts[position] for position in loop.places]), loop.share
-
-
 def _total_endings(network: Network, put: Put, shares: Iterable[tuple[Ending, float]]) -> Endings:
     """Add up the shares of equal endings, and adjust them to the put's persistence."""
-    totals: dict[Ending, float] = defaultdict(float)
-    for ending, share in shares:
-        totals[ending] += share
+    totals = sum_shares(shares)
     if put.persistence == Persistence.NO:
-        totals = _nonpersistent_endings(network, totals)
+        totals = sum_shares(
+            (as_nonpersistent(network, end), share) for end, share in totals.items()
+        )
     endings = {
         ending: round(share, SHARE_DECIMALS) for ending, share in totals.items() if share > 0
     }
     # Only a publication without subscribers has no ending at all.
     return endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
-
-
-def _nonpersistent_endings(network: Network, endings: Endings) -> dict[Ending, float]:
-    """Convert a put's endings to those that nonpersistent messages would have."""
-    totals: dict[Ending, float] = defaultdict(float)
-    for ending, share in endings.items():
-        totals[as_nonpersistent(network, ending)] += share
-    return totals
 
 
 def _refusals(flow_hop: FlowHop) -> list[tuple[Ending, float]]:
@@ -289,8 +283,8 @@ def _transfer_endings(
     ]
 
 
-def _loop_ending(puts: Sequence[Put]) -> Ending:
-    """Build the ending of messages that circle through these puts forever."""
+def _loop_ending(reached: Sequence[Put], loop: Loop) -> Ending:
+    puts = [reached[position] for position in loop.places]
     # The smallest put stands for the loop, so that it is the same wherever messages enter it.
     first = min(puts)
     name = first.object_name if first.object_qmgr in ("", first.qmgr) else first.object_qmgr

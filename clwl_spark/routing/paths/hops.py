@@ -1,12 +1,12 @@
 """Turn a put's plan into a `Hop`: where each of its routes leads, and with what share.
 
-This follows only the definitions. `steps.py` adds whether the messages really get there.
+This follows only the definitions. `flow_hops.py` adds whether the messages really get there.
 """
 
 from collections.abc import Sequence
 
 from clwl_spark.mq.algorithm.resolution import header_qmgr
-from clwl_spark.mq.vocabulary import ClusterRoute, End, ObjectType, PlanKind, Via
+from clwl_spark.mq.vocabulary import ClusterRoute, End, PlanKind, Via
 from clwl_spark.routing.paths.model import Branch, Hop, Put, RouteEnd
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, topic_string
@@ -70,9 +70,7 @@ def _next_put(put: Put, plan: Row, dest: str) -> Put:
     """Return the put that a cluster channel makes at its receiving end."""
     topic = topic_string(plan)
     if topic is not None:
-        return Put(
-            dest, topic, put.qmgr, Via.CLUSTER.value, ObjectType.TOPIC.value, length=put.length
-        )
+        return put.published(dest, topic)
     object_qmgr = header_qmgr(
         plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
     )

@@ -6,7 +6,7 @@ guess is never used, and a request that was not guessed is planned in the next p
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import (
@@ -87,38 +87,24 @@ def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
         return
     topic = request.object_name
     to_queue = request._replace(object_type=ObjectType.QUEUE.value, scope=None)
-    for subscriber in _subscriber_queues(network):
-        if topic.startswith(subscriber.topic_prefix):
-            yield to_queue._replace(
-                qmgr=subscriber.qmgr,
-                object_name=subscriber.queue,
-                object_qmgr=subscriber.object_qmgr,
-            )
+    for prefix, qmgr, queue, object_qmgr in _subscriber_queues(network):
+        if topic.startswith(prefix):
+            yield to_queue._replace(qmgr=qmgr, object_name=queue, object_qmgr=object_qmgr)
     to_host = request._replace(object_qmgr=request.qmgr, via=Via.CLUSTER.value)
     for hosted in network.snapshot.lookup(TOPICS, c.CLROUTE, [ClusterRoute.TOPICHOST.value]):
         if topic.startswith(hosted[c.TOPICSTR] or ""):
             yield to_host._replace(qmgr=hosted[c.QMGR])
 
 
-class _SubscriberQueue(NamedTuple):
-    """Where a subscription puts its copies. `topic_prefix` is its string up to any wildcard."""
-
-    topic_prefix: str
-    qmgr: str
-    queue: str
-    object_qmgr: str
-
-
 @cached_per_network
-def _subscriber_queues(network: Network) -> list[_SubscriberQueue]:
-    """Return the destinations of the first few subscriptions that are not proxies."""
+def _subscriber_queues(network: Network) -> list[tuple[str, str, str, str]]:
+    """Return the first few real subscriptions: their string up to a wildcard, and destination."""
     rows = network.snapshot.distinct(
         SUBSCRIPTIONS.name,
         (c.TOPICSTR, c.QMGR, c.DEST, c.DEST_QMGR),
         lambda col: (col(c.DEST) != "") & (col(c.SUBTYPE) != SubType.PROXY.value),
     )
-    queues = []
-    for pattern, qmgr, dest, dest_qmgr in rows[:_MAX_GUESSES]:
-        before_wildcard = re.split(r"/?[#+*?]", pattern or "")[0]
-        queues.append(_SubscriberQueue(before_wildcard, qmgr, dest, dest_qmgr or ""))
-    return queues
+    return [
+        (re.split(r"/?[#+*?]", pattern or "")[0], qmgr, dest, dest_qmgr or "")
+        for pattern, qmgr, dest, dest_qmgr in rows[:_MAX_GUESSES]
+    ]

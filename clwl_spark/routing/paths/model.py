@@ -6,10 +6,10 @@ An `Ending` says where some of the messages end up and why, and a `Fault` identi
 
 import hashlib
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 from urllib.parse import quote
 
 from clwl_spark.mq.algorithm.resolution import Request
@@ -24,6 +24,8 @@ from clwl_spark.mq.vocabulary import (
     reason_text,
 )
 from clwl_spark.rows import Row
+
+_Key = TypeVar("_Key")
 
 MAX_HOPS: Final = 50
 """How many hops are followed by default."""
@@ -100,6 +102,11 @@ class Put:
         )
         return Put(qmgr, name, object_qmgr, via, length=self.length, persistence=persistence)
 
+    def published(self, qmgr: str, topic: str) -> "Put":
+        """Return the put with which a topic host passes this publication on."""
+        via = Via.CLUSTER.value
+        return Put(qmgr, topic, self.qmgr, via, ObjectType.TOPIC.value, length=self.length)
+
     @property
     def target(self) -> str:
         """The put's destination as text, such as `ORDERS on QM1`."""
@@ -166,10 +173,7 @@ class Hop:
     @property
     def onward(self) -> list[tuple[Put, float]]:
         """The puts that channels make on the next queue managers, each with its message share."""
-        shares: dict[Put, float] = {}
-        for branch in self.branches:
-            if branch.to:
-                shares[branch.to] = shares.get(branch.to, 0.0) + branch.share
+        shares = sum_shares((branch.to, branch.share) for branch in self.branches if branch.to)
         return list(shares.items())
 
     @property
@@ -480,6 +484,14 @@ def refused_ending(
         owner=qmgr,
         diagnosis=diagnosis,
     )
+
+
+def sum_shares(shares: Iterable[tuple[_Key, float]]) -> dict[_Key, float]:
+    """Add up the shares, or the numbers of messages, that have the same key."""
+    totals: dict[_Key, float] = {}
+    for key, share in shares:
+        totals[key] = totals.get(key, 0.0) + share
+    return totals
 
 
 def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:

@@ -1,7 +1,7 @@
 """A snapshot as the path engine reads it: objects by name, and the links between queue managers."""
 
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
@@ -18,7 +18,7 @@ from clwl_spark.routing.paths.model import StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.channel_links import channel_links
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS, SHOWS_IT
-from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.snapshot import Condition, Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (
@@ -360,6 +360,11 @@ class Network:
     def is_scripted(self, qmgr: str) -> bool:
         """Return whether a queue manager's definitions come from a dump or a complete script."""
         return bool(self.captured(qmgr, "DUMP") or self.captured(qmgr, "SCRIPT"))
+
+
+def one_of(column: str, values: Collection[str]) -> Condition:
+    """Return the filter for a snapshot's rows that have one of the values in a column."""
+    return lambda col: is_in(col(column), values)
 
 
 def capture_advice(subject: str, qmgr: str) -> str:

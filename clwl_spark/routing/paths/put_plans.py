@@ -3,15 +3,13 @@
 Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 """
 
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from itertools import groupby
-from typing import Any, Final, NamedTuple
-
-from pyspark.sql import DataFrame
+from operator import itemgetter
+from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
@@ -29,7 +27,7 @@ from clwl_spark.routing.planning.plans import (
     RuleSet,
     patch_candidates,
 )
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -148,6 +146,12 @@ def topic_string(plan: Row) -> str | None:
     return str(plan[c.OBJECT_NAME]) if is_topic else plan.get(c.TOPICSTR)
 
 
+def chosen_name(plan: Row) -> str:
+    """Return the name of the cluster queue, topic or queue manager that a put is balanced over."""
+    is_qmgr = plan[c.KIND] == PlanKind.QMGR
+    return str((plan[c.RESOLVED_QMGR] or "") if is_qmgr else plan[c.RESOLVED_OBJECT])
+
+
 def alter_queue(queue: Row, **attributes: object) -> str:
     """Return the ALTER command for a queue, with the QSGDISP that z/OS needs to find it."""
     return commands.alter(queue[c.QTYPE], queue[c.QUEUE], **disposition(queue), **attributes)
@@ -247,40 +251,28 @@ def _draft_variants(
 
 def _request_for_plan(put: PutPlan) -> Request:
     """Extract the snapshot, queue manager and target from a put's computed routes."""
-    return Request(*(put.plan[name] for name in REQUEST))
+    return Request(*itemgetter(*REQUEST)(put.plan))
 
 
 def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
     """Run the workload rules on resolved puts, and yield each with its candidates and routes."""
     evaluated = planner.finish(draft)
-    plans = _collect_rows(evaluated.plans)
-    candidates: dict[int, list[Row]] = defaultdict(list)
-    for row in _collect_rows(evaluated.candidates):
-        candidates[row[c.PLAN_ID]].append(row)
-    senders = _collect_sender_settings(draft) if candidates else {}
+    plans = collect_rows(evaluated.plans).to_pylist()
+    candidates = group_by(collect_rows(evaluated.candidates).to_pylist(), itemgetter(c.PLAN_ID))
+    senders = {}
+    if candidates:
+        settings = collect_rows(add_sender_attributes(draft.senders, draft.topology))
+        senders = {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in settings.to_pylist()}
     for plan in plans:
-        rows = sorted(candidates[plan[c.PLAN_ID]], key=candidate_order)
+        rows = sorted(candidates.get(plan[c.PLAN_ID], ()), key=candidate_order)
         sender = senders.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
         routes = _surviving_routes(rows, sender) if plan[c.REASON] == 0 else []
         clwlmruc = sender.get(c.CLWLMRUC) if rows else None
         yield PutPlan(plan, rows, routes, clwlmruc)
 
 
-def _collect_rows(frame: DataFrame) -> list[Row]:
-    """Collect a frame through Arrow, which is several times faster than `collect`."""
-    rows: list[Row] = collect_rows(frame).to_pylist()
-    return rows
-
-
-def candidate_order(row: Row) -> tuple[Any, ...]:
-    """Return the sort key that orders a put's candidate routes, publication copy by copy."""
-    return tuple(row[name] for name in CANDIDATE_ORDER)
-
-
-def _collect_sender_settings(draft: DraftPlans) -> dict[tuple[str, str], Row]:
-    """Return each sender's CLWLMRUC and transmission queue settings, by (snapshot_id, qmgr)."""
-    rows = _collect_rows(add_sender_attributes(draft.senders, draft.topology))
-    return {(row[c.SNAPSHOT_ID], row[VIEWER]): row for row in rows}
+candidate_order: Final = itemgetter(*CANDIDATE_ORDER)
+"""The sort key that orders a put's candidate routes, publication copy by copy."""
 
 
 def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:

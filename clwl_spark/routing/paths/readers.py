@@ -5,7 +5,6 @@ MQ ignores readers when it chooses a route, so they do not affect routing.
 Source: SEMANTICS 11.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -18,6 +17,7 @@ from clwl_spark.mq.vocabulary import (
     TargetType,
     Usage,
 )
+from clwl_spark.routing.paths.model import sum_shares
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -86,8 +86,13 @@ def readers_at(
 
     Transmission queues and SYSTEM queues are left out, because MQ itself reads them.
     """
-    shares = _shares_by_base_queue(snapshot, destinations)
+    named = sum_shares(((qmgr, name), share) for qmgr, name, share in destinations)
     # Each lookup scans a table, so fill the cache for all queues at once.
+    snapshot.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in named))
+    snapshot.lookup(QUEUES, c.QUEUE, (name for _, name in named), any_case=True)
+    shares = sum_shares(
+        ((qmgr, _base_queue(snapshot, qmgr, name)), share) for (qmgr, name), share in named.items()
+    )
     names = {name for _, name in shares}
     snapshot.lookup(QUEUES, c.QUEUE, names, any_case=True)
     snapshot.lookup(QUEUE_STATUS, c.QUEUE, names)
@@ -97,22 +102,6 @@ def readers_at(
         if share > 0
     )
     return [instance for instance in instances if instance is not None]
-
-
-def _shares_by_base_queue(
-    snapshot: Snapshot, destinations: Iterable[tuple[str, str, float]]
-) -> dict[tuple[str, str], float]:
-    """Add up the shares by (queue manager, queue), with each alias replaced by its target."""
-    shares: dict[tuple[str, str], float] = defaultdict(float)
-    for qmgr, name, share in destinations:
-        shares[qmgr, name] += share
-    # Each lookup scans a table, so fill the cache for all destinations at once.
-    snapshot.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in shares))
-    snapshot.lookup(QUEUES, c.QUEUE, (name for _, name in shares), any_case=True)
-    resolved: dict[tuple[str, str], float] = defaultdict(float)
-    for (qmgr, name), share in shares.items():
-        resolved[qmgr, _base_queue(snapshot, qmgr, name)] += share
-    return resolved
 
 
 def _base_queue(snapshot: Snapshot, qmgr: str, name: str) -> str:

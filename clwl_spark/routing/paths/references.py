@@ -22,15 +22,11 @@ _OFTEN_TYPED: Final = ("CHANNEL.INITQ", "DEAD.LETTER.QUEUE", "DEFAULT.INITIATION
 
 def is_built_in(name: str) -> bool:
     """Return whether MQ, or IBM's container for developers, may create an object by itself."""
-    return bool(_BUILT_IN.match(name)) and not _is_misspelled_system_name(name)
-
-
-def _is_misspelled_system_name(name: str) -> bool:
-    """Return whether a name is nearly, but not exactly, one that administrators often type."""
     suffix = name.removeprefix("SYSTEM.")
     if suffix == name or suffix in _OFTEN_TYPED:
-        return False
-    return bool(get_close_matches(suffix, _OFTEN_TYPED, n=1, cutoff=0.88))
+        return bool(_BUILT_IN.match(name))
+    # A name that is nearly one that administrators often type is a misspelling.
+    return not get_close_matches(suffix, _OFTEN_TYPED, n=1, cutoff=0.88)
 
 
 def exists(network: Network, qmgr: str, kind: str, name: str) -> bool | None:

@@ -7,6 +7,7 @@ Source: SEMANTICS 11.
 """
 
 from collections.abc import Iterable
+from functools import partial
 from typing import NamedTuple
 
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
@@ -103,16 +104,15 @@ def _statuses_to_repositories(
     A channel that has never connected also counts. A status has no cluster, so only the names of
     the manual CLUSSDRs of other clusters (`other_senders`) can rule such a channel out.
     """
-    statuses = []
-    for status in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr]):
-        if status[c.CHLTYPE] != ChannelType.CLUSSDR:
-            continue
-        channel = status[c.CHANNEL]
-        if channel in repository_channels or (
-            _is_temporary(status) and channel not in other_senders
-        ):
-            statuses.append(status)
-    return statuses
+    return [
+        status
+        for status in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
+        if status[c.CHLTYPE] == ChannelType.CLUSSDR
+        and (
+            status[c.CHANNEL] in repository_channels
+            or (_is_temporary(status) and status[c.CHANNEL] not in other_senders)
+        )
+    ]
 
 
 def _with_overrides(
@@ -255,12 +255,15 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     plan = hop.plan
     if plan[c.KIND] == PlanKind.TOPIC or any(candidate[c.IS_LOCAL] for candidate in hop.candidates):
         return None
-    problem = _isolation_in_all(network, qmgr, {route[c.CLUSTER] or "" for route in hop.routes})
-    if problem is None:
+    clusters = sorted({route[c.CLUSTER] or "" for route in hop.routes})
+    problems = [find_isolation(network, qmgr, cluster) for cluster in clusters]
+    problem = next(iter(problems), None)
+    if problem is None or None in problems:
         return None
     is_queue = plan[c.KIND] == PlanKind.QUEUE
     name = plan[c.RESOLVED_OBJECT] if is_queue else plan[c.RESOLVED_QMGR]
-    if _has_cached(network, qmgr, name):
+    cached = partial(cached_rows, network, qmgr, values=[name])
+    if cached(QUEUES, c.QUEUE) or cached(CLUSTER_CHANNELS, c.QMGR):
         return None
 
     text = f"{qmgr} cannot reach a full repository ({problem.evidence})"
@@ -276,20 +279,6 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     capture = capture_advice("QCLUSTER" if is_queue else "CLUSQMGR", qmgr)
     text = f"{text}, so a name that it has not cached fails with 2189"
     return unknown_ending(qmgr, "REPOSITORIES", qmgr, text, capture)
-
-
-def _isolation_in_all(network: Network, qmgr: str, clusters: set[str]) -> RepositoryProblem | None:
-    """Return why a member reaches no full repository in any of the clusters; None if it may."""
-    problems = [find_isolation(network, qmgr, cluster) for cluster in sorted(clusters)]
-    return problems[0] if problems and all(problems) else None
-
-
-def _has_cached(network: Network, qmgr: str, name: str) -> bool:
-    """Return whether a member's cluster cache shows a queue or queue manager of this name."""
-    return bool(
-        cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
-        or cached_rows(network, qmgr, CLUSTER_CHANNELS, c.QMGR, [name])
-    )
 
 
 def cached_rows(

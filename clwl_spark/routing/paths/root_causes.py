@@ -6,6 +6,7 @@ The result depends only on the snapshot, so every sender and every batch names t
 from collections.abc import Sequence
 from dataclasses import replace
 from difflib import get_close_matches
+from operator import itemgetter
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
@@ -63,13 +64,10 @@ def _resolve_alike(network: Network, one: Row, other: Row) -> bool:
     def target_exists(queue: Row, column: str) -> bool:
         return bool(network.queue(queue[c.QMGR], queue[column] or ""))
 
-    if not _agree_on(one, other, (c.PUT_ENABLED, *LEADS_TO)):
-        return False
-    return all(target_exists(one, column) == target_exists(other, column) for column in LEADS_TO)
-
-
-def _agree_on(one: Row, other: Row, columns: Sequence[str]) -> bool:
-    return all(one[column] == other[column] for column in columns)
+    return one[c.PUT_ENABLED] == other[c.PUT_ENABLED] and all(
+        one[column] == other[column] and target_exists(one, column) == target_exists(other, column)
+        for column in LEADS_TO
+    )
 
 
 def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> Ending:
@@ -90,16 +88,15 @@ def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> En
 def _local_referrers(network: Network, put: PlannedPut, ending: Ending) -> list[Row]:
     """Return the definition that leads a put to a missing name, and equal ones in the cluster."""
     missing = ending.object
-    referrers = [
-        queue for queue in put.definitions if any(queue[column] == missing for column in LEADS_TO)
-    ]
+    referrers = [queue for queue in put.definitions if missing in itemgetter(*LEADS_TO)(queue)]
     if not referrers or referrers[-1][c.QMGR] != ending.owner:
         return []
     referrer = referrers[-1]
     if not referrer[c.CLUSTER] or _exists_anywhere(network, missing):
         return [referrer]
     namesakes = network.snapshot.lookup(QUEUES, c.QUEUE, [referrer[c.QUEUE]])
-    equal = [queue for queue in namesakes if _agree_on(queue, referrer, (c.CLUSTER, *LEADS_TO))]
+    definition = itemgetter(c.CLUSTER, *LEADS_TO)
+    equal = [queue for queue in namesakes if definition(queue) == definition(referrer)]
     return [referrer, *equal]
 
 
@@ -141,10 +138,8 @@ def _unshared_host(network: Network, put: PlannedPut, ending: Ending) -> str:
     sender_clusters = network.snapshot.clusters(put.qmgr)
     for host in sorted(exclusions[0].hosts):
         host_clusters = network.snapshot.clusters(host)
-        if host_clusters.isdisjoint(sender_clusters):
-            continue
         queue = network.queue(host, ending.object)
-        if queue and queue[c.CLUSTER] not in host_clusters:
+        if host_clusters & sender_clusters and queue and queue[c.CLUSTER] not in host_clusters:
             return host
     return ""
 

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, replace
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.vocabulary import Reach
+from clwl_spark.routing.paths.compare import subscriptions
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import publication_arrivals
 from clwl_spark.routing.paths.flows import Flow
@@ -47,9 +48,7 @@ def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscriptio
     network = paths.network
     if not flow.is_publication or not _uses_qmgr_scope(network):
         return []
-    served = {
-        transfer.subscription for flow_hop in flow.flow_hops for transfer in flow_hop.transfers
-    }
+    served = subscriptions(flow)
     origins = dict.fromkeys(
         arrival
         for hop in flow.hops

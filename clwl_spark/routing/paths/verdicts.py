@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
@@ -10,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.routing.paths.model import ARRIVED, Ending, rank_endings
+from clwl_spark.routing.paths.model import ARRIVED, Ending, rank_endings, sum_shares
 from clwl_spark.rows import Row
 
 if TYPE_CHECKING:  # A verdict on logs needs no path engine.
@@ -63,22 +62,16 @@ def describe_assumptions(flows: Iterable[Flow]) -> str:
         endings.update(flow.endings)
         without_status |= flow.assumed
         trusted |= flow.trusted
+    access = (
+        f"The CHLAUTH rules and authorities on {join_names(trusted)} are assumed to let the "
+        "channels in: source addresses, certificates and group membership are not in the files."
+    )
     sentences = (
         describe_missing_status(without_status),
-        _describe_trusted_access(trusted),
+        access if trusted else "",
         describe_dynamic_queues(endings),
     )
     return " ".join(sentence for sentence in sentences if sentence)
-
-
-def _describe_trusted_access(qmgrs: Collection[str]) -> str:
-    """Return the sentence that these queue managers are assumed to admit channels; '' if none."""
-    if not qmgrs:
-        return ""
-    return (
-        f"The CHLAUTH rules and authorities on {join_names(qmgrs)} are assumed to let the "
-        "channels in: source addresses, certificates and group membership are not in the files."
-    )
 
 
 def describe_dynamic_queues(endings: Iterable[Ending]) -> str:
@@ -103,7 +96,11 @@ def describe_missing_status(names: Iterable[str]) -> str:
 def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessment:
     """Return the verdict (harm, unknown or ok) on whether a put and its replies arrive, and why."""
     problems = flow.problems
-    reply_problems = _weighted_problems(replies)
+    reply_problems = sum_shares(
+        (ending, weight * share)
+        for reply, weight in replies
+        for ending, share in reply.problems.items()
+    )
     verdict = verdict_on_endings([*problems, *reply_problems])
     if verdict == Verdict.OK:
         summary = _describe_arrival(flow)
@@ -121,15 +118,6 @@ def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessme
     subject = "copies" if flow.is_publication else "messages"
     endings = flow.endings if verdict == Verdict.HARM else problems
     return Assessment(verdict, _describe_worst_ending(endings, total, subject))
-
-
-def _weighted_problems(flows: Iterable[tuple[Flow, float]]) -> dict[Ending, float]:
-    """Add up the problems of several flows, each weighted by its share of the messages."""
-    problems: dict[Ending, float] = defaultdict(float)
-    for flow, weight in flows:
-        for ending, share in flow.problems.items():
-            problems[ending] += weight * share
-    return problems
 
 
 def percent(share: float) -> str:
@@ -165,11 +153,12 @@ def _describe_arrival(flow: Flow) -> str:
     else:
         queues = join_names(ending.queue for ending in arrived)
         text = f"all messages are delivered to {queues} on {qmgrs}"
-    unread = [
-        f"{ending.queue} on {ending.qmgr}"
-        for ending in arrived
-        if ending.disposition == Disposition.NO_READER
-    ]
-    if unread:
-        text += f", but nothing reads {join_names(unread)}"
-    return text
+    return text + describe_unread(
+        ending for ending in arrived if ending.disposition == Disposition.NO_READER
+    )
+
+
+def describe_unread(endings: Iterable[Ending]) -> str:
+    """Return a further clause on queues that nothing reads; '' if there are none."""
+    names = join_names(f"{ending.queue} on {ending.qmgr}" for ending in endings)
+    return f", but nothing reads {names}" if names else ""

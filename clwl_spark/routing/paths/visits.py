@@ -6,14 +6,17 @@ can return to a hop, one system of linear equations per loop sums all rounds exa
 Source: SEMANTICS 11.
 """
 
+import math
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
+from operator import attrgetter
 
 import numpy as np
-from numpy.typing import NDArray
 
 from clwl_spark.routing.paths.model import Put
+from clwl_spark.rows import group_by
 
 Transitions = Sequence[Mapping[int, float]]
 """For each hop, the share of its messages that goes on to each other hop, by index."""
@@ -80,110 +83,59 @@ def walk_hops(
 
 def expected_visits(transitions: Transitions) -> ExpectedVisits:
     """Return how often a message passes each hop on average, and any loops. It starts at hop 0."""
+    inflow = [1.0] + [0.0] * (len(transitions) - 1)
     if all(next_hop > hop for hop, shares in enumerate(transitions) for next_hop in shares):
-        return _visits_without_loops(transitions)
+        # Nearly every flow leads only to later hops, and needs no search for loops.
+        for hop, shares in enumerate(transitions):
+            for next_hop, share in shares.items():
+                inflow[next_hop] += inflow[hop] * share
+        return ExpectedVisits([round(count, SHARE_DECIMALS) for count in inflow])
+    return _visits_with_loops(transitions, inflow)
 
-    inflow = np.zeros(len(transitions))
-    inflow[0] = 1.0
-    visits = np.zeros(len(transitions))
+
+def _visits_with_loops(transitions: Transitions, inflow: list[float]) -> ExpectedVisits:
+    visits = [0.0] * len(transitions)
     loops = []
     # A group's inflow is complete once all earlier groups have passed their messages on.
     for group in _strongly_connected_groups(transitions):
-        is_loop = len(group) > 1 or group[0] in transitions[group[0]]
-        if not is_loop:
-            visits[group] = inflow[group]
-            _add_outflow(transitions, group, visits, inflow)
-            continue
+        counts = [inflow[hop] for hop in group]
+        if len(group) > 1 or group[0] in transitions[group[0]]:
+            matrix = np.array([[transitions[hop].get(to, 0.0) for hop in group] for to in group])
+            # The largest eigenvalue is the factor by which each hop multiplies the messages.
+            is_closed = bool(1 - np.abs(np.linalg.eigvals(matrix)).max() < _NOTHING_LEFT)
+            entering = round(sum(counts), SHARE_DECIMALS)
+            if entering > 0:
+                loops.append(Loop(_shortest_cycle(transitions, group[0]), entering, is_closed))
+            if is_closed:
+                for hop in group:
+                    visits[hop] = math.inf if entering > 0 else 0.0
+                continue
+            # visits = inflow + matrix @ visits, solved for visits.
+            counts = np.linalg.solve(np.eye(len(group)) - matrix, counts).tolist()
 
-        entering = round(float(inflow[group].sum()), SHARE_DECIMALS)
-        is_closed = _is_closed_loop(transitions, group)
-        if entering > 0:
-            loops.append(Loop(_shortest_cycle(transitions, min(group)), entering, is_closed))
-        if is_closed:
-            visits[group] = np.inf if entering > 0 else 0.0
-        else:
-            visits[group] = _solve_loop(transitions, group, inflow[group])
-            _add_outflow(transitions, group, visits, inflow)
-
-    loops.sort(key=lambda loop: loop.places)
-    return ExpectedVisits([round(float(count), SHARE_DECIMALS) for count in visits], loops)
-
-
-def _visits_without_loops(transitions: Transitions) -> ExpectedVisits:
-    """Return how often a message visits each hop on average, if hops lead only to later ones."""
-    visits = [1.0] + [0.0] * (len(transitions) - 1)
-    for hop, shares in enumerate(transitions):
-        for next_hop, share in shares.items():
-            visits[next_hop] += visits[hop] * share
-    return ExpectedVisits([round(count, SHARE_DECIMALS) for count in visits])
-
-
-def _add_outflow(
-    transitions: Transitions,
-    group: list[int],
-    visits: NDArray[np.float64],
-    inflow: NDArray[np.float64],
-) -> None:
-    """Add the messages that leave a group of hops to the inflow of the hops that they go to."""
-    inside = set(group)
-    for hop in group:
-        for next_hop, share in transitions[hop].items():
-            if next_hop not in inside:
-                inflow[next_hop] += visits[hop] * share
-
-
-def _solve_loop(
-    transitions: Transitions, group: list[int], inflow: NDArray[np.float64]
-) -> NDArray[np.float64]:
-    """Return the expected visits to the hops of a loop that messages can leave, over all rounds."""
-    # visits = inflow + matrix @ visits, solved for visits.
-    matrix = _transition_matrix(transitions, group)
-    return np.linalg.solve(np.eye(len(group)) - matrix, inflow).astype(np.float64)
-
-
-def _transition_matrix(transitions: Transitions, group: list[int]) -> NDArray[np.float64]:
-    """Return the matrix of the shares of messages that pass between the hops of a routing loop."""
-    positions = {hop: position for position, hop in enumerate(group)}
-    matrix = np.zeros((len(group), len(group)))
-    for hop in group:
-        for next_hop, share in transitions[hop].items():
-            if next_hop in positions:
-                matrix[positions[next_hop], positions[hop]] += share
-    return matrix
-
-
-def _is_closed_loop(transitions: Transitions, group: list[int]) -> bool:
-    """Return whether messages circle in a routing loop forever, or even multiply as copies."""
-    # The largest eigenvalue is the factor by which each further hop multiplies the messages.
-    eigenvalues = np.linalg.eigvals(_transition_matrix(transitions, group))
-    return bool(1 - np.abs(eigenvalues).max() < _NOTHING_LEFT)
+        for hop, count in zip(group, counts, strict=True):
+            visits[hop] = round(count, SHARE_DECIMALS)
+            for next_hop, share in transitions[hop].items():
+                inflow[next_hop] += count * share
+    return ExpectedVisits(visits, sorted(loops, key=attrgetter("places")))
 
 
 def _strongly_connected_groups(transitions: Transitions) -> list[list[int]]:
     """Group the hops that lead to one another, with each group before those that it leads to."""
-    reached = [_reachable_hops(transitions, hop) for hop in range(len(transitions))]
-    groups: list[list[int]] = []
-    placed: set[int] = set()
-    for hop in range(len(transitions)):
-        if hop not in placed:
-            group = sorted(other for other in reached[hop] if hop in reached[other]) or [hop]
-            groups.append(group)
-            placed.update(group)
-    # A group reaches all that a later one reaches, and itself.
-    groups.sort(key=lambda group: -len(reached[group[0]] | set(group)))
-    return groups
+    # The hops of a group reach the same hops, including all that a later group reaches.
+    groups = group_by(range(len(transitions)), partial(_reachable_hops, transitions))
+    return [groups[reached] for reached in sorted(groups, key=len, reverse=True)]
 
 
-def _reachable_hops(transitions: Transitions, start: int) -> set[int]:
-    """Return the hops that a hop leads to. That includes itself only if it is in a loop."""
-    reached: set[int] = set()
-    waiting = list(transitions[start])
+def _reachable_hops(transitions: Transitions, start: int) -> frozenset[int]:
+    """Return a hop, and those that it leads to."""
+    reached = {start}
+    waiting = [start]
     while waiting:
-        hop = waiting.pop()
-        if hop not in reached:
-            reached.add(hop)
-            waiting.extend(transitions[hop])
-    return reached
+        new = transitions[waiting.pop()].keys() - reached
+        reached |= new
+        waiting += new
+    return frozenset(reached)
 
 
 def _shortest_cycle(transitions: Transitions, start: int) -> tuple[int, ...]:

@@ -22,7 +22,6 @@ SCHEMA: Final = pa.schema(
         ("may_put", pa.bool_()),
     ]
 )
-DDL: Final = "qmgr string, entity_type string, entity string, profile string, may_put boolean"
 PUT: Final = "PUT"
 
 

@@ -17,9 +17,9 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.validate.counts import EDGE_MICROS, compare_counts
 from clwl_spark.lakehouse.validate.evaluate import GateInput
 from clwl_spark.lakehouse.validate.report_store import record_report
-from clwl_spark.lakehouse.validate.results import GateScope, ValidationReport
+from clwl_spark.lakehouse.validate.results import GateScope, Subject, ValidationReport
 from clwl_spark.lakehouse.validate.routed_counts import count_routed
-from clwl_spark.lakehouse.validate.validate import Subject, ValidationSettings, evaluate_gates
+from clwl_spark.lakehouse.validate.validate import ValidationSettings, evaluate_gates
 from clwl_spark.lakehouse.validate.views import SnapshotRows, to_nullable_pandas
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER

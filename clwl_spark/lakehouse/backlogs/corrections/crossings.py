@@ -98,7 +98,10 @@ def crossed_messages(lake: Lake, held: DataFrame, key: str, since: int) -> DataF
     if crossings is None:
         return None
     waits = _waits(lake).join(held.select(key, c.PUT_TIME, HELD_PATH_ID), HELD_PATH_ID)
-    crossings = checkpoint(_during_outages(crossings, waits), on_disk=True)
+    # Keep the crossings of a link at a time when messages are predicted to wait for it.
+    outages = waits.groupBy(*_LINK, _SINCE).agg(F.max(LEFT_AT).alias(LEFT_AT))
+    is_during_outage = (F.col(CROSSED_AT) >= F.col(_SINCE)) & _ends_wait(F.col(CROSSED_AT))
+    crossings = checkpoint(outages.join(crossings, _LINK).where(is_during_outage), on_disk=True)
     # Drop the crossings whose sender is uncertain, because they may have come through a gateway.
     crossings = _without_detours(lake, crossings)
     if crossings is None:
@@ -112,15 +115,6 @@ def crossed_messages(lake: Lake, held: DataFrame, key: str, since: int) -> DataF
         F.timestamp_micros(F.max(CROSSED_AT)).alias(CROSSED_AT),
     )
     return checkpoint(messages, on_disk=True)
-
-
-def _during_outages(crossings: DataFrame, waits: DataFrame) -> DataFrame:
-    """Keep the crossings of a link at a time when messages are predicted to wait for it."""
-    # A wait can be ended from _SINCE on, and is predicted to last until LEFT_AT.
-    outages = waits.groupBy(*_LINK, _SINCE).agg(F.max(LEFT_AT).alias(LEFT_AT))
-    crossed_at = F.col(CROSSED_AT)
-    is_during_outage = (crossed_at >= F.col(_SINCE)) & _ends_wait(crossed_at)
-    return outages.join(crossings, _LINK).where(is_during_outage)
 
 
 def _with_next_crossing(waits: DataFrame, crossings: DataFrame) -> DataFrame:

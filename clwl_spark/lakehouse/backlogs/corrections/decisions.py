@@ -23,6 +23,7 @@ from clwl_spark.mq.vocabulary import Bind, Disposition, Reason
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables.backlogs import (
     IS_OVER_LIMIT,
@@ -69,24 +70,16 @@ def decide(
     for family in families.values():
         # Within a family, only the messages whose length makes no difference can exchange paths.
         for comparable in _split_by_length(family, paths_of):
-            chosen = _closest_paths(comparable)
+            # The numbers of messages on the predicted paths are the last tie-breaker.
+            usage: Counter[Path] = Counter()
+            for group in comparable:
+                usage[group.path] += group.messages
+            chosen = [(group, _closest_path(group, usage)) for group in comparable]
             decisions += [
                 _decide(group, path, paths_of) for group, path in chosen if group.has_evidence
             ]
             exchanges += keep_shares(chosen, paths_of)
     return decisions, exchanges
-
-
-def _closest_paths(groups: Sequence[Group]) -> list[tuple[Group, Path]]:
-    """Pair each group with the path that best matches its records.
-
-    The candidates are the predicted paths of all these groups. Their numbers of messages serve as
-    the last tie-breaker.
-    """
-    usage: Counter[Path] = Counter()
-    for group in groups:
-        usage[group.path] += group.messages
-    return [(group, _closest_path(group, usage)) for group in groups]
 
 
 def _split_by_length(groups: Sequence[Group], paths_of: OpenPaths) -> list[Sequence[Group]]:
@@ -99,29 +92,16 @@ def _split_by_length(groups: Sequence[Group], paths_of: OpenPaths) -> list[Seque
     if len(lengths) == 1 or not any(group.records.puts for group in groups):
         return [groups]
 
-    endings = _endings_by_length(groups, lengths, paths_of)
-    parts = defaultdict(list)
-    for group in groups:
-        parts[frozenset(endings[group.length])].append(group)
-    return list(parts.values())
-
-
-def _endings_by_length(
-    family: Sequence[Group], lengths: set[int], paths_of: OpenPaths
-) -> dict[int, set[Ending]]:
-    """Predict every way in which a family's put can end, for messages of each length."""
-    example = family[0]  # The groups of a family have the same put.
+    example = groups[0]  # The groups of a family have the same put.
     put = replace(put_of(example.path.first_hop), bind=example.bind or Bind.AS_Q_DEF.value)
     puts = [replace(put, length=length) for length in lengths]
     # A hop after a wait can have been routed under a later snapshot than the put.
-    snapshots = {hop[ROUTED_UNDER] for group in family for hop in group.path.hops}
-
+    snapshots = {hop[ROUTED_UNDER] for group in groups for hop in group.path.hops}
     endings: dict[int, set[Ending]] = defaultdict(set)
     for snapshot in sorted(snapshots):
         for flow in paths_of(snapshot).flows(puts).values():
-            # `eventual` are the endings once all waiting messages have been sent.
             endings[flow.put.length].update(flow.endings, flow.eventual)
-    return endings
+    return list(group_by(groups, lambda group: frozenset(endings[group.length])).values())
 
 
 def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
@@ -138,13 +118,8 @@ def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]
         # Whether the publisher's own put succeeded is decided as for any other message.
         only_result = Records([RecordedPut(first_put.qmgr, reason=first_put.reason)])
         yield _decide(group._replace(records=only_result), predicted, paths_of)
-    else:
-        yield from _decide_copies(group, paths_of)
+        return
 
-
-def _decide_copies(group: Group, paths_of: OpenPaths) -> Iterator[Decision]:
-    """Yield a decision if crossings or the records of a publication's copies change its path."""
-    predicted = group.path
     # First end the waits for channels that crossings show to have run. Then apply the records of
     # the copies. Each call returns the same object if it changes nothing.
     sent = sent_by(predicted, group.crossings, group.length, paths_of)
@@ -164,9 +139,7 @@ def _closest_path(group: Group, usage: Counter[Path]) -> Path:
     """
     predicted = group.path
     records = group.records
-    # `fits` compares the end and the delay with the last record, and `agreement` the route with
-    # every record.
-    if predicted.fits(records) and all(predicted.agreement(records)):
+    if predicted.agrees_with(records):
         return predicted
 
     def closeness(path: Path) -> tuple[object, ...]:

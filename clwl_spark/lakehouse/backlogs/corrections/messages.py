@@ -6,9 +6,9 @@ An *exchange* gives other messages the path that recorded ones have left, so tha
 its share. `paths` is always rows of the table of that name, which has each path as of the put.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial, reduce
+from itertools import chain
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -31,7 +31,13 @@ from clwl_spark.lakehouse.backlogs.corrections.records import (
 from clwl_spark.lakehouse.backlogs.corrections.shares import Exchange
 from clwl_spark.lakehouse.backlogs.messages import hop_hash
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, in_microseconds, numbered_rows
+from clwl_spark.lakehouse.backlogs.rows import (
+    ENDINGS,
+    in_microseconds,
+    numbered_rows,
+    read_endings,
+    rows_by_path,
+)
 from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -41,7 +47,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOP_ENDINGS, HOPS, PATH_COUNTS, QUEUE_MANAGERS
+from clwl_spark.tables import HOPS, PATH_COUNTS, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     EVIDENCE,
@@ -66,7 +72,6 @@ from clwl_spark.tables.hops import (
     FIRST_PLAN_ID,
     HAPPENS,
     HOP,
-    ORDINAL,
 )
 from clwl_spark.tables.timestamps import DAY, MINUTE
 
@@ -120,12 +125,15 @@ def correct_messages(
     # Messages are grouped by the length limits that they exceed. A crossing sends held messages on,
     # so the limits of their later snapshots then count too.
     limits = _length_limits(lake, rule_set, paths, None if crossed is None else held)
+    # xxhash64 skips nulls, so equal values in different columns could otherwise give the same hash.
+    group = F.xxhash64(*(F.coalesce(F.col(name).cast("string"), F.lit("")) for name in _GROUPED_BY))
     decided_days = []
     path_rows: dict[Path, list[Row]] = {}
     for day in sorted(days):
         times = TimeRanges.of([(max(day, since), day + DAY)])
         messages = _predicted_messages(lake, times, paths, held, crossed)
-        messages = checkpoint(_with_groups(messages, limits), on_disk=True)
+        messages = messages.withColumn(_LIMITS_EXCEEDED, limits_exceeded(limits))
+        messages = checkpoint(messages.withColumn(_GROUP, group), on_disk=True)
         decided = _decide_day(lake, rule_set, messages, paths, path_rows)
         if decided is not None:
             decided_days.append(decided)
@@ -158,10 +166,20 @@ def _combine_days(
     decided_days: Sequence[DataFrame], held: DataFrame | None, path_rows: Mapping[Path, list[Row]]
 ) -> Corrected:
     """Combine the results of `_decide_day` with the messages that were predicted to wait."""
-    results = _dated_by_crossings(reduce(DataFrame.unionByName, decided_days))
+    # When records are unloaded, the results to decide again are found by RECORDED_AT. So it must
+    # cover a later crossing too, unless the message's own records show its end.
+    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
+    recorded_at = F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
+    results = reduce(DataFrame.unionByName, decided_days).withColumn(RECORDED_AT, recorded_at)
+
     # A result has a HELD_PATH_ID only if its path has changed. It is then stored as a held message.
     if path_rows:
-        held = _replace_paths(held, results.dropna(subset=[HELD_PATH_ID]))
+        moved = results.dropna(subset=[HELD_PATH_ID])
+        rows = moved.select(*HELD_MESSAGES.names)
+        if held is not None:
+            others = held.select("*", _message_key()).join(moved.select(_KEY), _KEY, "left_anti")
+            rows = rows.union(others.select(*HELD_MESSAGES.names))
+        held = checkpoint(rows, on_disk=True)
     # Different `Path` objects can have the same rows.
     distinct = {(row[HELD_PATH_ID], row[STEP]): row for rows in path_rows.values() for row in rows}
     return Corrected(held, results, list(distinct.values()))
@@ -183,30 +201,14 @@ def _decide_day(
     if not any(group.has_evidence for group in groups):
         return None
     decisions, exchanges = plan_privately(partial(decide, groups, rule_set), lake, rule_set)
-    path_rows.update(_rows_of_new_paths([*decisions, *exchanges]))
+    # A decision's path is None if its messages keep the predicted one.
+    results: list[Decision | Exchange] = [*decisions, *exchanges]
+    for path in filter(None, {result.path for result in results}):
+        path_rows[path] = numbered_rows(path.rows, path.first_hop)
     if not decisions:
         return None
     ids = {path: rows[0][HELD_PATH_ID] for path, rows in path_rows.items()}
     return checkpoint(_apply(messages, decisions, exchanges, ids), on_disk=True)
-
-
-def _rows_of_new_paths(results: Sequence[Decision | Exchange]) -> dict[Path, list[Row]]:
-    """Return the rows of `held_paths`, with their ID, for each path that messages are moved to."""
-    # A decision's path is None if its messages keep the predicted one.
-    new_paths = filter(None, {result.path for result in results})
-    return {path: numbered_rows(path.rows, path.first_hop) for path in new_paths}
-
-
-def _dated_by_crossings(results: DataFrame) -> DataFrame:
-    """Set each result's RECORDED_AT to the time of its crossing, if it rests on a later one.
-
-    When records are unloaded, the results to decide again are found by RECORDED_AT. So it must
-    cover the record of the other message too.
-    """
-    # A message whose own records show its end (SHOWS_END) does not rest on a crossing.
-    is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
-    recorded_at = F.when(is_crossed, F.col(CROSSED_AT)).otherwise(F.col(RECORDED_AT))
-    return results.withColumn(RECORDED_AT, recorded_at)
 
 
 def _length_limits(
@@ -308,17 +310,6 @@ def _predicted_messages(
     return messages.drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
 
 
-def _with_groups(messages: DataFrame, limits: Sequence[int]) -> DataFrame:
-    """Add each message's group, which is a hash of the columns that its decision depends on.
-
-    Of a message's length, only the number of `limits` that it exceeds matters.
-    """
-    messages = messages.withColumn(_LIMITS_EXCEEDED, limits_exceeded(limits))
-    # xxhash64 skips nulls, so equal values in different columns could otherwise give the same hash.
-    texts = (F.coalesce(F.col(name).cast("string"), F.lit("")) for name in _GROUPED_BY)
-    return messages.withColumn(_GROUP, F.xxhash64(*texts))
-
-
 def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:
     """Collect the messages' groups, each with its predicted path."""
     sums = messages.groupBy(_GROUP, *_GROUPED_BY).agg(
@@ -334,28 +325,19 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
     groups = []
     for row in rows:
         path = predicted[row[PATH_ID], row[PREDICTED_PATH_ID]]
-        groups.append(_as_group(row, path, length=lengths[row[_LIMITS_EXCEEDED]]))
+        first = path.first_hop
+        group = Group(
+            group_id=row[_GROUP],
+            family=(first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT]),
+            path=path,
+            records=Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE]),
+            bind=row[c.BIND],
+            messages=row["count"],
+            crossings=Crossing.parse(row[CROSSED] or ""),
+            length=lengths[row[_LIMITS_EXCEEDED]],
+        )
+        groups.append(group)
     return groups
-
-
-def _as_group(row: Row, path: Path, length: int) -> Group:
-    """Build a `Group` from a row that counts its messages, and from their predicted `path`.
-
-    In the row, RECORDS and CROSSED have the records and the crossings as text.
-    """
-    first = path.first_hop
-    # Groups with the same first put form a family, and can take each other's paths.
-    first_put = (first[c.SNAPSHOT_ID], first[FIRST_PLAN_ID], row[c.BIND], row[c.PERSISTENT])
-    return Group(
-        group_id=row[_GROUP],
-        family=first_put,
-        path=path,
-        records=Records.parse(row[RECORDS], row[_UNTIL], is_late=row[_IS_LATE]),
-        bind=row[c.BIND],
-        messages=row["count"],
-        crossings=Crossing.parse(row[CROSSED] or ""),
-        length=length,
-    )
 
 
 def _read_paths(
@@ -367,8 +349,15 @@ def _read_paths(
     """
     paths = select_rows(paths, PATH_ID, [path_id for path_id, _ in pairs])
     as_put = _rows_by_path(lake, paths, PATH_ID)
-    held = _read_held_paths(lake, [held_id for path_id, held_id in pairs if held_id != path_id])
-    hosts = _real_queue_managers(lake, as_put.values())
+    held = {}
+    if held_ids := [held_id for path_id, held_id in pairs if held_id != path_id]:
+        stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
+        held = _rows_by_path(lake, stored, HELD_PATH_ID)
+    # A recorded destination shows MQ's choice of route only if it is no queue manager alias. So it
+    # must be defined, or a cluster channel must lead to it.
+    defined = lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist()
+    hosts = {row[c.DEST_QMGR] for rows in as_put.values() for row in rows if row[c.CHANNEL]}
+    hosts.update(defined)
 
     by_pair = {}
     for path_id, held_id in pairs:
@@ -379,42 +368,19 @@ def _read_paths(
     return by_pair
 
 
-def _read_held_paths(lake: Lake, held_ids: list[int]) -> Mapping[int, list[Row]]:
-    if not held_ids:
-        return {}
-    stored = lake.in_memory(HELD_PATHS.name, HELD_PATH_ID, held_ids)
-    return _rows_by_path(lake, stored, HELD_PATH_ID)
-
-
-def _real_queue_managers(lake: Lake, paths: Iterable[Sequence[Row]]) -> set[str]:
-    """Return the names that are known to be queue managers, and not queue manager aliases.
-
-    A recorded destination shows MQ's choice of route only if it is one of them. They are the
-    defined queue managers, and those that a cluster channel in `paths` leads to.
-    """
-    defined = lake.in_memory(QUEUE_MANAGERS.name, names=[c.QMGR])[c.QMGR].unique().to_pylist()
-    reached = {row[c.DEST_QMGR] for rows in paths for row in rows if row[c.CHANNEL]}
-    return {*defined, *reached}
-
-
 def _rows_by_path(lake: Lake, steps: pa.Table, key: str) -> dict[int, list[Row]]:
     """Group rows of `paths` or `held_paths` by the ID in the column `key`, in step order.
 
     Each row gets its ENDINGS, and its times are converted to microseconds.
     """
-    ending_ids = steps[ENDING_ID].drop_null().unique().to_pylist()
-    ending_rows = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ending_ids)
-    endings = defaultdict(list)
-    for row in ending_rows.sort_by(ORDINAL).to_pylist():
-        endings[row[ENDING_ID]].append(row)
-
-    by_path: dict[int, dict[int, Row]] = defaultdict(dict)
-    for row in in_microseconds(steps).sort_by(STEP).to_pylist():
-        # Rows of `paths` lack these columns. They are all hops, routed under the snapshot of the
-        # put.
-        defaults = {PART: Part.HOP.value, ROUTED_UNDER: row[c.SNAPSHOT_ID]}
-        by_path[row[key]][row[STEP]] = defaults | row | {ENDINGS: endings[row[ENDING_ID]]}
-    return {path_id: list(rows.values()) for path_id, rows in by_path.items()}
+    endings = read_endings(lake, steps[ENDING_ID])
+    by_path = rows_by_path(in_microseconds(steps), key)
+    for row in chain.from_iterable(by_path.values()):
+        # Rows of `paths` lack these columns. They are all hops, routed under the put's snapshot.
+        row.setdefault(PART, Part.HOP.value)
+        row.setdefault(ROUTED_UNDER, row[c.SNAPSHOT_ID])
+        row[ENDINGS] = endings[row[ENDING_ID]]
+    return by_path
 
 
 def _apply(
@@ -464,12 +430,3 @@ def _exchanged(
     moved = ranges.join(numbered, _GROUP).where(is_in_range)
     evidence = F.lit(Evidence.PREDICTED.value).alias(EVIDENCE)
     return moved.select(*messages.columns, HELD_PATH_ID, evidence, F.lit(False).alias(SHOWS_END))
-
-
-def _replace_paths(held: DataFrame | None, moved: DataFrame) -> DataFrame:
-    """Add the messages that got a new path to the held ones, in place of their earlier rows."""
-    rows = moved.select(*HELD_MESSAGES.names)
-    if held is not None:
-        others = held.select("*", _message_key()).join(moved.select(_KEY), _KEY, "left_anti")
-        rows = rows.union(others.select(*HELD_MESSAGES.names))
-    return checkpoint(rows, on_disk=True)

@@ -234,6 +234,10 @@ class Path:
         is_point_to_point = hop[c.XMITQ] and not hop[c.CHANNEL] and put.dest != put.qmgr
         return bool(is_point_to_point) or put.dest in (hop[c.DEST_QMGR], *addressees)
 
+    def agrees_with(self, records: Records) -> bool:
+        """Return whether the path fits the last record, and its route agrees with every one."""
+        return self.fits(records) and all(self.agreement(records))
+
     def fits(self, records: Records) -> bool:
         """Return whether the path ends as the last record shows, and with a matching delay.
 
@@ -258,32 +262,24 @@ class Path:
             # An application can address the dead-letter queue like any other.
             return ending.queue == last.dead_letter_queue
         # A recorded delivery settles the doubts about a path, so one that has any is rewritten.
-        return self._arrives_on(last.queue) and not self._has_doubts()
-
-    def _arrives_on(self, queue: str) -> bool:
-        """Return whether a recorded queue can be the one on which the path ends."""
+        # NO_STATUS does not count, because it only notes that a channel is assumed to run.
+        has_doubts = any(is_doubt(row) and row[CAUSE] != NO_STATUS for row in self._endings)
         # A blank queue stands for the name that the application used. A dynamic queue is predicted
         # as a pattern such as AMQ.*, so its name cannot match.
-        is_same_queue = queue in ("", self.ending.queue, self.hops[-1][c.OBJECT_NAME])
-        return is_same_queue or self.ending.is_on_dynamic_queue
-
-    def _has_doubts(self) -> bool:
-        # NO_STATUS does not count, because it only notes that a channel is assumed to run.
-        return any(is_doubt(row) and row[CAUSE] != NO_STATUS for row in self._endings)
+        is_same_queue = last.queue in ("", ending.queue, self.hops[-1][c.OBJECT_NAME])
+        return (is_same_queue or ending.is_on_dynamic_queue) and not has_doubts
 
     def _passes_on(self, put: RecordedPut) -> bool:
         """Return whether the message reaches a put's queue manager, and leaves it as recorded."""
         ending = self.ending
         # An ending with a reason is a failure. If only the channel rejects the message, the put
         # itself succeeds, as the record shows.
-        is_stopped = ending.qmgr == put.qmgr and ending.reason and not self._fails_on_channel
+        is_stopped = ending.qmgr == put.qmgr and ending.reason not in (
+            0,
+            Reason.MSG_TOO_BIG_FOR_CHANNEL,
+        )
         is_reached = any(row[AT_QMGR] == put.qmgr for row in self.hops)
         return is_reached and not is_stopped and self.sends_like(put)
-
-    @property
-    def _fails_on_channel(self) -> bool:
-        """Whether the put succeeds, and the sending channel then rejects the message."""
-        return self.ending.reason == Reason.MSG_TOO_BIG_FOR_CHANNEL
 
     def waits_like(self, records: Records) -> bool:
         """Return whether the path's delay agrees with the time of the last record.

@@ -7,13 +7,13 @@ A path's `hops` are those that the message makes, and its `route` adds those tha
 nothing stopped it. `paths` predicts where puts go under one snapshot.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
 from clwl_spark.lakehouse.backlogs.corrections.model import Group, Path, RecordedPut, Records
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, is_doubt, with_endings
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, ending_row, is_doubt, with_endings
 from clwl_spark.lakehouse.counts.dispositions import stored_ending
 from clwl_spark.mq.vocabulary import (
     Bind,
@@ -25,8 +25,7 @@ from clwl_spark.mq.vocabulary import (
     RouteSource,
     Via,
 )
-from clwl_spark.routing.links.hops import OpenPaths, ending_rows
-from clwl_spark.routing.links.legs import LegEnding
+from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Ending, Put, unknown_ending
 from clwl_spark.routing.paths.root_causes import at_root
@@ -52,7 +51,6 @@ from clwl_spark.tables.backlogs import (
 from clwl_spark.tables.hops import (
     AT_QMGR,
     CAME_BACK,
-    COPIES,
     ENDS,
     HAPPENS,
     HOP,
@@ -87,26 +85,18 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
         *passed, last = _hops_to_last_record(path, records)
         last = _last_hop(last, path, group, paths)
         hops = [*passed, last]
-        waits = _waits_before(last, waits)
+        # The message got this far, so no full queue refused it on the way.
+        waits = [
+            wait | {FAILS_NEXT: bool(last["final_reason"])}
+            for wait in waits
+            if wait[HOP] < last[HOP] and wait[WAIT_END] != WaitEnd.REFUSED
+        ]
 
     rerouted = replace(path, rows=[*hops, *waits])
     # The predicted waits stand if they have all ended, and agree with the last record's time.
     if rerouted.waits_like(records) and all(wait[WAIT_END] for wait in waits):
         return rerouted
     return replace(path, rows=_with_recorded_delay(hops, waits, records))
-
-
-def _waits_before(last_hop: Row, waits: Sequence[Row]) -> list[Row]:
-    """Return the predicted waits that still apply once a path ends at `last_hop`."""
-    # FAILS_NEXT says whether the message fails after a wait. It does if its last hop has a reason
-    # code.
-    fails_next = {FAILS_NEXT: bool(last_hop["final_reason"])}
-    # The message got this far, so no full queue refused it on the way.
-    return [
-        wait | fails_next
-        for wait in waits
-        if wait[HOP] < last_hop[HOP] and wait[WAIT_END] != WaitEnd.REFUSED
-    ]
 
 
 def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
@@ -218,9 +208,15 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
     # A blank queue stands for the name that the application used.
     queue = records.last.queue or path.route[0][c.OBJECT_NAME]
     if records.disposition == Disposition.DELIVERED:
-        return _delivered_hop(hop, records.last.qmgr, queue, paths)
+        ending = _arrival(paths, records.last.qmgr, queue)
+        place = {c.DEST_QMGR: records.last.qmgr, c.DEST_OBJECT: queue, c.IS_LOCAL: True}
+        end = {ENDS: End.QUEUE.value, READER_STATE: hop[READER_STATE]}
+        return with_endings(hop | _NO_ROUTE | place | end, [ending_row(ending)])
     if records.disposition:  # It was refused or dead-lettered. None means that it was sent on.
-        return _failed_hop(hop, records, records.disposition)
+        ending = _failure(hop, records, records.disposition)
+        if records.reason:  # A put that failed with a reason has no route.
+            hop = hop | _NO_ROUTE | {c.REASON: records.reason}
+        return with_endings(hop | {ENDS: End.DEAD_END.value}, [ending_row(ending)])
 
     # The message was sent on. The predicted route stays if the record allows it.
     if not (hop[c.DEST_QMGR] and path.sends_like(records.last)):
@@ -234,31 +230,6 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
     return with_endings(hop | {ENDS: End.LEAVES.value}, [ending_row(ending)])
 
 
-def _delivered_hop(hop: Row, qmgr: str, queue: str, paths: Paths) -> Row:
-    """Make a hop end with a put to a local queue."""
-    ending = _arrival(paths, qmgr, queue)
-    place = {c.DEST_QMGR: qmgr, c.DEST_OBJECT: queue, c.IS_LOCAL: True}
-    end = {ENDS: End.QUEUE.value, READER_STATE: hop[READER_STATE]}
-    return with_endings(hop | _NO_ROUTE | place | end, [ending_row(ending)])
-
-
-def _failed_hop(hop: Row, records: Records, disposition: Disposition) -> Row:
-    """Make a hop end with the refusal or the dead letter that the records show."""
-    ending = _failure(hop, records, disposition)
-    if records.reason:  # A put that failed with a reason has no route.
-        hop = hop | _NO_ROUTE | {c.REASON: records.reason}
-    return with_endings(hop | {ENDS: End.DEAD_END.value}, [ending_row(ending)])
-
-
-def ending_row(ending: Ending, copy: Row | None = None) -> Row:
-    """Convert an ending to a row of `hop_endings`.
-
-    With `copy`, the row is for the same subscription and number of copies as that row.
-    """
-    leg_ending = LegEnding(ending, copy[COPIES], copy[SUBSCRIPTION]) if copy else LegEnding(ending)
-    return ending_rows([leg_ending])[0]
-
-
 def with_recorded_copies(path: Path, puts: Sequence[RecordedPut], paths_of: OpenPaths) -> Path:
     """Change a publication's path so that its copies end as the recorded puts show.
 
@@ -268,22 +239,25 @@ def with_recorded_copies(path: Path, puts: Sequence[RecordedPut], paths_of: Open
     """
     rows = list(path.rows)
     for put in puts:
-        copies = list(_copies_ending_on(put.qmgr, rows))
+        # Neither a wait's cause nor a mere doubt about the path says where a copy ends.
+        copies = [
+            (position, copy)
+            for position, row in enumerate(rows)
+            for copy in row[ENDINGS]
+            if row[PART] != Part.WAIT and not is_doubt(copy) and copy["final_qmgr"] == put.qmgr
+        ]
         for position, copy in copies:
             row = rows[position]
             ending = _recorded_ending(put, row, copy, paths_of, is_only_copy=len(copies) == 1)
             if ending is not None:
-                rows[position] = _with_copy_ending(row, copy, ending)
+                replaced = (copy[SUBSCRIPTION], stored_ending(copy))
+                kept = [
+                    old
+                    for old in row[ENDINGS]
+                    if (old[SUBSCRIPTION], stored_ending(old)) != replaced
+                ]
+                rows[position] = with_endings(row, [ending_row(ending, copy), *kept])
     return path if rows == list(path.rows) else replace(path, rows=rows)
-
-
-def _copies_ending_on(qmgr: str, rows: Sequence[Row]) -> Iterator[tuple[int, Row]]:
-    """Yield the ending of each copy that ends on a queue manager, with the position of its hop."""
-    for position, row in enumerate(rows):
-        for copy in row[ENDINGS]:
-            # Neither a wait's cause nor a mere doubt about the path says where a copy ends.
-            if row[PART] != Part.WAIT and not is_doubt(copy) and copy["final_qmgr"] == qmgr:
-                yield position, copy
 
 
 def _recorded_ending(
@@ -299,32 +273,16 @@ def _recorded_ending(
     predicted = stored_ending(copy)
     records = Records([put])
     names_its_queue = put.queue in filter(None, (predicted.queue, predicted.object))
-    is_this_copy = names_its_queue or is_only_copy or _is_for_all_subscribers(put, hop)
+    # A forwarded publication serves all subscribers at its destination, and so does its record.
+    is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
+    is_for_all_subscribers = is_forwarded and put.qmgr == hop[c.DEST_QMGR]
+    is_this_copy = names_its_queue or is_only_copy or is_for_all_subscribers
     if put.dead_letter_queue and predicted.has_arrived and is_this_copy:
         return _failure(hop, records, Disposition.DEAD_LETTERED)
     was_delivered = names_its_queue and records.disposition == Disposition.DELIVERED
     if predicted.reason and was_delivered:  # A reason code means that it was predicted to fail.
         return _arrival(paths_of(hop[ROUTED_UNDER]), put.qmgr, put.queue)
     return None
-
-
-def _is_for_all_subscribers(put: RecordedPut, hop: Row) -> bool:
-    """Return whether a recorded put is a publication that `hop` forwarded to its destination.
-
-    That one message serves all subscribers there, so its record applies to each of their copies.
-    """
-    is_forwarded = not put.queue or put.queue.startswith("SYSTEM.INTER.QMGR.")
-    return is_forwarded and put.qmgr == hop[c.DEST_QMGR]
-
-
-def _with_copy_ending(hop: Row, copy: Row, ending: Ending) -> Row:
-    """Return a hop in which one subscriber's copy has another ending.
-
-    `copy` is that copy's row of `hop_endings`, which `ending` replaces.
-    """
-    replaced = (copy[SUBSCRIPTION], stored_ending(copy))
-    others = [row for row in hop[ENDINGS] if (row[SUBSCRIPTION], stored_ending(row)) != replaced]
-    return with_endings(hop, [ending_row(ending, copy), *others])
 
 
 def put_of(hop: Row) -> Put:
@@ -401,7 +359,8 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
     # known, `endings` is narrowed to that destination.
     expected = predicted_endings(paths, put_of(hop), length)
     endings = expected
-    if _has_chosen_destination(hop):
+    dest = hop[c.DEST_QMGR]
+    if dest and (hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED):
         endings = _endings_at_destination(paths, hop, bind, length, expected)
 
     problems = [ending for ending in endings if ending.is_harm or ending.is_unknown]
@@ -413,28 +372,13 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
     fails_further_on = worst.reason and worst.qmgr != hop[AT_QMGR]
     if always_has_problem and worst in expected and fails_further_on:
         return at_root(paths.network, worst)
-    return _unexpected_route(hop, worst)
-
-
-def _has_chosen_destination(hop: Row) -> bool:
-    """Return whether MQ's choice of destination is known for a hop.
-
-    It is if the hop uses a cluster channel, or if its route comes from a record.
-    """
-    is_chosen = hop[c.CHANNEL] or hop[c.ROUTE_SOURCE] == RouteSource.RECORDED
-    return bool(hop[c.DEST_QMGR] and is_chosen)
-
-
-def _unexpected_route(hop: Row, problem: Ending) -> Ending:
-    """Return the unknown ending of a put that MQ accepted, although the snapshot has a problem."""
-    dest = hop[c.DEST_QMGR]
     queue = hop[c.DEST_OBJECT]
     place = f"{queue} on {dest}" if dest else queue
     return unknown_ending(
         dest or hop[AT_QMGR],
         UNEXPECTED_ROUTE,
         queue,
-        f"MQ accepted them for {place}, but according to the snapshot, {problem.detail}",
+        f"MQ accepted them for {place}, but according to the snapshot, {worst.detail}",
         "load the destination's activity trace, or ingest dumps from the time of the puts",
     )
 
@@ -451,7 +395,8 @@ def _endings_at_destination(
     queue = hop[c.DEST_OBJECT]
     endings = predicted_endings(paths, Put(qmgr, queue, dest), length)
     likeliest = endings[0]
-    is_unbound = _is_unbound(bind, paths.network.queue(dest, queue).get(c.DEFBIND))
+    defbind = paths.network.queue(dest, queue).get(c.DEFBIND)
+    is_unbound = bind == Bind.NOT_FIXED or (bind == Bind.AS_Q_DEF and defbind == DefBind.NOTFIXED)
     # MQ has just chosen this host, so what made routing avoid it no longer holds.
     is_outdated = is_unbound and likeliest not in expected
 
@@ -459,7 +404,10 @@ def _endings_at_destination(
     # fail for that reason alone, and then says nothing about an unbound message.
     may_be_unbound = is_unbound or not bind
     fails_only_if_bound = may_be_unbound and likeliest.reason == Reason.UNKNOWN_ALIAS_BASE_Q
-    if fails_only_if_bound or _is_disproved_at_sender(likeliest, qmgr, is_outdated=is_outdated):
+    # MQ accepted the put, so a predicted refusal is wrong. So is a wait under an outdated status.
+    waits_for_channel = likeliest.qmgr == qmgr and likeliest.cause == "CHANNEL_DOWN"
+    is_refused = likeliest.disposition == Disposition.REFUSED
+    if fails_only_if_bound or is_refused or (is_outdated and waits_for_channel):
         # Skip the sender, and predict from the put that the channel makes at the destination.
         return predicted_endings(paths, Put(dest, queue, via=Via.CLUSTER.value), length)
 
@@ -471,28 +419,15 @@ def _endings_at_destination(
     return endings
 
 
-def _is_unbound(bind: str | None, defbind: str | None) -> bool:
-    """Return whether a put is known to choose a destination for each message."""
-    return bind == Bind.NOT_FIXED or (bind == Bind.AS_Q_DEF and defbind == DefBind.NOTFIXED)
-
-
-def _is_disproved_at_sender(ending: Ending, sender: str, *, is_outdated: bool) -> bool:
-    """Return whether a predicted `ending` is wrong, given that MQ accepted the put on `sender`.
-
-    A predicted refusal is always wrong. So is a wait for a channel that is down, if the snapshot's
-    status `is_outdated`: MQ has chosen a route that routing would have avoided.
-    """
-    waits_for_channel = ending.qmgr == sender and ending.cause == "CHANNEL_DOWN"
-    return (is_outdated and waits_for_channel) or ending.disposition == Disposition.REFUSED
-
-
 def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Records) -> list[Row]:
     """Return a path's rows, with the delay that the last record shows (P91).
 
     If that record came promptly, the waits before it are dropped. If it came late, the first of
     them ends at its time, and the others are dropped. Later waits stay as they are.
     """
-    recorded_hop = _hop_of_last_record(hops, records)
+    # The last record describes the last hop on its queue manager, or else the path's last hop.
+    visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
+    recorded_hop = (visits or hops)[-1][HOP]
     earlier_waits = [wait for wait in waits if wait[HOP] < recorded_hop]
     later_waits = [wait for wait in waits if wait[HOP] >= recorded_hop]
     delay, ended_waits = _recorded_delay(earlier_waits, records)
@@ -501,15 +436,6 @@ def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Rec
     next_wait = min((wait[HOP] for wait in later_waits), default=hops[-1][HOP] + 1)
     delayed_hops = [hop | delay if hop[HOP] < next_wait else hop for hop in hops]
     return [*delayed_hops, *ended_waits, *later_waits]
-
-
-def _hop_of_last_record(hops: Sequence[Row], records: Records) -> int:
-    """Return the number of the hop that the last record describes.
-
-    That is the last hop on the record's queue manager, or the path's last hop if none is there.
-    """
-    visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
-    return int((visits or hops)[-1][HOP])
 
 
 def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row, list[Row]]:

@@ -10,11 +10,16 @@ from dataclasses import replace
 
 from clwl_spark.lakehouse.backlogs.corrections.model import Crossing, Path
 from clwl_spark.lakehouse.backlogs.corrections.rewriting import (
-    ending_row,
     predicted_endings,
     put_of,
 )
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, has_failure, is_doubt, with_endings
+from clwl_spark.lakehouse.backlogs.rows import (
+    ENDINGS,
+    ending_row,
+    has_failure,
+    is_doubt,
+    with_endings,
+)
 from clwl_spark.mq.vocabulary import Disposition, End, Via
 from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.paths.engine import Paths
@@ -60,7 +65,10 @@ def _after_sending(
 
     If `until` is 0, the message did not wait at all, and the wait's row is removed.
     """
-    delay = _delay_after(wait, until)
+    # Without this wait, the message is still late if an earlier wait has delayed it.
+    delay: Row = dict.fromkeys(DELAY)
+    if delayed_until := until or wait[DELAYED_UNTIL]:
+        delay = {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
     rows = []
     # FAILS_NEXT says whether the message fails after this wait. That can change if hops are added.
     fails = wait[FAILS_NEXT]
@@ -79,15 +87,6 @@ def _after_sending(
         end = {LEFT_AT: until, DOWN_UNTIL: until, WAIT_END: WaitEnd.SENT.value, FAILS_NEXT: fails}
         rows.append(wait | end)
     return rows
-
-
-def _delay_after(wait: Row, until: int) -> Row:
-    """Return the DELAY cells of the hops after a wait that ends at `until`; 0 = it never began."""
-    # Without this wait, the message is still late if an earlier wait has delayed it.
-    delayed_until = until or wait[DELAYED_UNTIL]
-    if not delayed_until:
-        return dict.fromkeys(DELAY)
-    return {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
 
 
 def _with_delay(hop: Row, wait: Row, delay: Row) -> Row:
@@ -160,14 +159,14 @@ def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending 
     # The prediction covers all routes and later hops, but only harm on this hop's own route stops
     # the message here.
     here = [ending for ending in possible if ending.qmgr == hop[AT_QMGR]]
-    obstacles = [ending for ending in here if ending.is_harm and _is_on_route(ending, hop)]
+    obstacles = [
+        ending
+        for ending in here
+        if ending.is_harm
+        and (ending.disposition != Disposition.WAITING or hop[c.CHANNEL] in (None, ending.channel))
+    ]
     candidates = obstacles or here or possible
     return candidates[0] if obstacles or is_last else None
-
-
-def _is_on_route(ending: Ending, hop: Row) -> bool:
-    """Return whether an ending applies to a hop. A wait for another channel does not."""
-    return ending.disposition != Disposition.WAITING or hop[c.CHANNEL] in (None, ending.channel)
 
 
 def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row, length: int) -> Ending:

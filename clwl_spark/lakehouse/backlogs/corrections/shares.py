@@ -60,13 +60,6 @@ class _Shifts:
     vacancies_by_place: Counter[_Place]
     moved_by_group: Counter[int] = field(default_factory=Counter)
 
-    def note_exchange(self, group: Group, path: Path, place: _Place, count: int) -> None:
-        """Note that `count` messages of a group move from `path` to a place."""
-        self.moved_by_group[group.group_id] += count
-        self.vacancies_by_place[place] -= count
-        self.gain_by_path[path] -= count
-        self.gain_by_path[place.path] += count
-
 
 def keep_shares(chosen: Chosen, paths_of: OpenPaths) -> Iterator[Exchange]:
     """Yield the exchanges that give each path its predicted number of messages again.
@@ -81,7 +74,7 @@ def keep_shares(chosen: Chosen, paths_of: OpenPaths) -> Iterator[Exchange]:
     ]
     # The first pass exchanges only equally late messages, which also keeps the number of late ones.
     # The second pass ignores the delay.
-    yield from _exchanges(movable, shifts, _reach_and_delay, paths_of)
+    yield from _exchanges(movable, shifts, lambda path: (_reach(path), path.is_delayed), paths_of)
     yield from _exchanges(movable, shifts, _reach, paths_of)
 
 
@@ -92,7 +85,9 @@ def _exchanges(
 
     Paths with the same `kind_of` count as one. Each exchange is also noted in `shifts`.
     """
-    surplus = _sum_by(kind_of, shifts.gain_by_path)  # It is negative for a kind that lost messages.
+    surplus: Counter[Hashable] = Counter()  # It is negative for a kind that lost messages.
+    for path, gain in shifts.gain_by_path.items():
+        surplus[kind_of(path)] += gain
     for group, path in movable:
         old_kind = kind_of(path)
         for place, vacancies in shifts.vacancies_by_place.items():
@@ -100,12 +95,18 @@ def _exchanges(
             moved = shifts.moved_by_group[group.group_id]
             shortage = -surplus[new_kind]
             count = min(group.messages - moved, vacancies, surplus[old_kind], shortage)
-            if count <= 0 or not _can_take(group, place.path):
+            if count <= 0 or not place.path.agrees_with(group.records):
                 continue
-            new_path = _path_in_place(group, path, place, paths_of)
+            # A wait ends if its channel is known to have run. The crossings of the messages that
+            # left the place show that too, except for a channel that this group also waited for.
+            inherited = [each for each in place.crossings if not any(map(each.ends, path.waits))]
+            new_path = sent_by(place.path, [*group.crossings, *inherited], group.length, paths_of)
             yield Exchange(group.group_id, new_path, moved, moved + count)
 
-            shifts.note_exchange(group, path, place, count)
+            shifts.moved_by_group[group.group_id] += count
+            shifts.vacancies_by_place[place] -= count
+            shifts.gain_by_path[path] -= count
+            shifts.gain_by_path[place.path] += count
             surplus[old_kind] -= count
             surplus[new_kind] += count
 
@@ -147,37 +148,3 @@ def _reach(path: Path) -> _Reach:
     """Return a path's route and end. Paths that agree in these count as equal."""
     ending = path.ending
     return _Reach(path.destinations, ending.qmgr, ending.reason, ending.object)
-
-
-def _reach_and_delay(path: Path) -> tuple[_Reach, bool]:
-    """Return a path's route and end, and whether its messages are late.
-
-    Paths that agree in all of these can exchange messages without changing the number of late ones.
-    """
-    return _reach(path), path.is_delayed
-
-
-def _sum_by(kind_of: Callable[[Path], Hashable], counts: Counter[Path]) -> Counter[Hashable]:
-    """Add up the counts of the paths that are of the same kind."""
-    sums: Counter[Hashable] = Counter()
-    for path, count in counts.items():
-        sums[kind_of(path)] += count
-    return sums
-
-
-def _can_take(group: Group, path: Path) -> bool:
-    """Return whether a group's own records allow its messages to be on a path."""
-    return path.fits(group.records) and all(path.agreement(group.records))
-
-
-def _path_in_place(group: Group, path: Path, place: _Place, paths_of: OpenPaths) -> Path:
-    """Return the path that a group's messages get when they take over a vacated `place`.
-
-    It is the place's path, with each wait ended whose channel is known to have run. The evidence is
-    the group's own crossings, and those of the messages that left the place. The latter are ignored
-    for a channel that the group also waited for on its old `path`.
-    """
-    inherited = [
-        crossing for crossing in place.crossings if not any(map(crossing.ends, path.waits))
-    ]
-    return sent_by(place.path, [*group.crossings, *inherited], group.length, paths_of)

@@ -6,11 +6,12 @@ Source: SEMANTICS P1, S2.
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 from typing import Any, Final
 
 from clwl_spark.errors import InputError
 from clwl_spark.mq.attributes import column_default
-from clwl_spark.mq.read.records import FileState, Reject
+from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.mq.vocabulary import ChannelType
 from clwl_spark.routing.paths.changes.cluster_caches import propagate_to_views, with_current_views
@@ -28,7 +29,8 @@ from clwl_spark.routing.paths.changes.operations import (
 )
 from clwl_spark.routing.paths.changes.parser import Change, ChannelCommand, QmgrDown, QmgrUp
 from clwl_spark.routing.paths.changes.rows import ChangedRow, changed_rows
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.network import one_of
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, CONTENT
 from clwl_spark.snapshots.qmgr_rows import (
     TABLES_WITH_VIEWS,
@@ -209,25 +211,29 @@ def _merge_readings(
         table: snapshot.select(table, condition).drop_columns(c.SNAPSHOT_ID).to_pylist()
         for table, condition in scope.items()
     }
-    before = _as_ingested(rows_in_scope)
+    # These are the stored rows as ingest gives them, before it completes an owner's DISPLAY.
+    before: _RowsByTable = defaultdict(dict)
+    for table, rows in rows_in_scope.items():
+        for row in rows:
+            displayed = as_displayed(table, row) if is_self_display(row) else row
+            before[table][row_key(table, row)] = displayed
     after, rejects = _apply_to_each_qmgr(snapshot, readings, rows_in_scope)
     if _needs_repositories(snapshot, before[CLUSTER_CHANNELS.name], after[CLUSTER_CHANNELS.name]):
         return _ingest_readings(snapshot, readings)
     for table, condition in scope.items():
         if after[table] != before[table]:
-            rows = _with_displays_filled(table, after[table])
-            snapshot = snapshot.replacing(table, condition, rows)
+            filled = [_filled(key, after[table]) for key in after[table]]
+            snapshot = snapshot.replacing(table, condition, filled)
     return snapshot, rejects
 
 
-def _as_ingested(tables: Mapping[str, list[Row]]) -> _RowsByTable:
-    """Return stored rows as ingest's step gives them, before it completes an owner's DISPLAY."""
-    by_table: _RowsByTable = defaultdict(dict)
-    for table, rows in tables.items():
-        for row in rows:
-            displayed = as_displayed(table, row) if is_self_display(row) else row
-            by_table[table][row_key(table, row)] = displayed
-    return by_table
+def _filled(key: tuple[Any, ...], rows: Mapping[Any, Row]) -> Row:
+    """Return a row. What an owner's DISPLAY omits is filled from the object's definition."""
+    row = rows[key]
+    if not is_self_display(row):
+        return row
+    table, _observer, *object_key = key
+    return fill_from_definition(table, row, rows.get((table, DEFAULT_OBSERVER, *object_key), {}))
 
 
 def _apply_to_each_qmgr(
@@ -239,9 +245,6 @@ def _apply_to_each_qmgr(
         for row in rows:
             rows_by_owner[row_owner(row)][table].append(row)
     states = [state for reading in readings for state in reading.states]
-    states_by_qmgr: dict[str, list[FileState]] = defaultdict(list)
-    for state in states:
-        states_by_qmgr[state.qmgr].append(state)
     cluster_tables = {
         table: snapshot.select(table)
         for table in ("topics", CLUSTER_CHANNELS.name)
@@ -251,7 +254,7 @@ def _apply_to_each_qmgr(
 
     by_table: _RowsByTable = defaultdict(dict)
     rejects = [reject for reading in readings for reject in reading.rejects]
-    for qmgr, own_states in states_by_qmgr.items():
+    for qmgr, own_states in group_by(states, attrgetter("qmgr")).items():
         result = apply_qmgr_files(qmgr, own_states, rows_by_owner[qmgr], neighbours, merging=False)
         rejects += result.rejects
         for key, row in result.rows.items():
@@ -273,26 +276,13 @@ def _needs_repositories(
     return False
 
 
-def _with_displays_filled(table: str, rows: Mapping[Any, Row]) -> list[Row]:
-    """Return rows with gaps in owners' DISPLAY output filled from the objects' definitions."""
-    filled = []
-    for key, row in rows.items():
-        if is_self_display(row):
-            _table, _observer, *object_key = key
-            definition = rows.get((table, DEFAULT_OBSERVER, *object_key), {})
-            filled.append(fill_from_definition(table, row, definition))
-        else:
-            filled.append(row)
-    return filled
-
-
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
     """Return a filter for a snapshot table's rows that were ingested from these queue managers."""
     columns = TABLES[table].names
     if c.OBSERVER not in columns:
-        return lambda col: is_in(col(c.QMGR), qmgrs)
+        return one_of(c.QMGR, qmgrs)
     if c.QMGR not in columns:
-        return lambda col: is_in(col(c.OBSERVER), qmgrs)
+        return one_of(c.OBSERVER, qmgrs)
     return lambda col: (
         is_in(col(c.OBSERVER), qmgrs)
         | ((col(c.OBSERVER) == DEFAULT_OBSERVER) & is_in(col(c.QMGR), qmgrs))
@@ -305,24 +295,18 @@ def outline_of(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline
     channels = {change.channel for change in changes if isinstance(change, ChannelCommand)}
     qmgrs = {change.qmgr for change in changes if isinstance(change, QmgrDown | QmgrUp)}
     if qmgrs:
-        channels |= snapshot.names(
-            CLUSTER_CHANNELS.name, c.CHANNEL, lambda col: is_in(col(c.QMGR), qmgrs)
-        )
+        channels |= snapshot.names(CLUSTER_CHANNELS.name, c.CHANNEL, one_of(c.QMGR, qmgrs))
 
     senders: dict[SenderKey, SenderStatus] = {}
     receiving: dict[tuple[str, str], set[str]] = defaultdict(set)
     columns = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.XMITQ, c.CHLTYPE)
-    statuses = snapshot.distinct(_STATUS, columns, lambda col: is_in(col(c.CHANNEL), channels))
+    statuses = snapshot.distinct(_STATUS, columns, one_of(c.CHANNEL, channels))
     for qmgr, channel, partner, status, xmitq, chltype in statuses:
         if chltype == ChannelType.CLUSSDR:
             senders[SenderKey(qmgr, channel, partner)] = SenderStatus(status or "", xmitq or "")
         else:
             receiving[qmgr, channel].add(partner or "")
-    return replace(
-        outline,
-        senders=senders,
-        receiving={key: frozenset(partners) for key, partners in receiving.items()},
-    )
+    return replace(outline, senders=senders, receiving=dict(receiving))
 
 
 def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
@@ -339,8 +323,8 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
     get_disabled = snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
     return SnapshotOutline(
         qmgrs=snapshot.qmgrs() | snapshot.names("topics", c.QMGR) | {qmgr for qmgr, _ in ends},
-        owners={key: frozenset(names) for key, names in owners.items()},
-        clusters={qmgr: frozenset(names) for qmgr, names in clusters.items()},
+        owners=dict(owners),
+        clusters=dict(clusters),
         ends=ends,
         unreadable=frozenset(get_disabled),
     )

@@ -17,6 +17,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.flows import Flow, build_flow
 from clwl_spark.routing.paths.model import MAX_HOPS, Ending
+from clwl_spark.rows import only_keys
 
 
 def with_blocked_channels(
@@ -25,10 +26,10 @@ def with_blocked_channels(
     """Return `compared`, with nothing passing a channel that the real `traffic` blocks."""
     blocked_before = blocked_links(change.before for change in traffic.changes)
     blocked_after = blocked_links(change.after for change in traffic.changes)
-    old_flows = [change.before for change in compared.changes]
-    new_flows = [change.after for change in compared.changes]
-    before = behind_blocks(effect.before, old_flows, blocked_before)
-    after = behind_blocks(effect.after, new_flows, blocked_after)
+    before = behind_blocks(
+        effect.before, [each.before for each in compared.changes], blocked_before
+    )
+    after = behind_blocks(effect.after, [each.after for each in compared.changes], blocked_after)
     changes = [
         change
         if old is change.before and new is change.after
@@ -48,8 +49,7 @@ def behind_blocks(
     held = []
     for flow in flows:
         own = blocked_links([flow])
-        links = {crossing.link for crossing in flow.crossings}
-        waits = {link: blocked[link] for link in links if link in blocked and link not in own}
+        waits = only_keys(blocked, set(flow.links).difference(own))
         if not waits:
             held.append(flow)
             continue
@@ -70,7 +70,7 @@ def blocked_links(flows: Iterable[Flow]) -> dict[Link, Ending]:
         for ending in flow.endings:
             if ending.disposition != Disposition.BLOCKING:
                 continue
-            for link in (crossing.link for crossing in flow.crossings):
+            for link in flow.links:
                 if (link.dest, link.channel) == (ending.qmgr, ending.channel):
                     text = f"another message blocks channel {link.channel}: {ending.detail}"
                     diagnosis = (text, ending.fix)

@@ -8,7 +8,7 @@ Source: SEMANTICS P1, S2; Hughson's deck.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -16,11 +16,11 @@ import pyarrow.compute as pc
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.routing.paths.changes.restart import with_restarted_listeners
 from clwl_spark.routing.paths.changes.rows import ChangedRow, changed_rows
-from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.network import Network, one_of
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import SHOWS_IT
-from clwl_spark.snapshots.snapshot import Condition, Snapshot, is_in
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS, TABLES
 from clwl_spark.tables import columns as c
@@ -35,13 +35,6 @@ _Definitions = dict[_Key, Row]
 """The definitions in one table, by `_object_key`."""
 _Members = dict[tuple[str, str], bool]
 """(queue manager, cluster) -> whether it is a full repository of the cluster."""
-
-
-class _Membership(NamedTuple):
-    """The members of all clusters after a change, and the (queue manager, cluster) that it adds."""
-
-    members: _Members
-    joined: set[tuple[str, str]]
 
 
 def tables_with_views(snapshot: Snapshot) -> list[str]:
@@ -142,47 +135,32 @@ def propagate_to_views(
     ]
     if not tables:
         return after
+
     members = _cluster_members(after)
-    membership = _Membership(members, joined=members.keys() - _cluster_members(before).keys())
+    joined = members.keys() - _cluster_members(before).keys()
+    new_clusters = {cluster for _, cluster in joined}
     # With `hosts`, `after` has caches of its own, which show who has asked for which names.
     with_caches = after if hosts else before
-
     updated = after
     for table in tables:
-        owners = _owners_to_propagate(table, before, after, hosts, membership)
+        owners = hosts or {row.versions[0][c.QMGR] for row in changed_rows(before, after, [table])}
+        # A new member learns the cluster's objects, and the cluster learns the member's.
+        if joined and table in _ASKED_FOR:
+            owners = owners | after.names(table, c.QMGR, one_of(c.CLUSTER, new_clusters))
         if not owners:
             continue
-        of_owners = _hosted_on(owners)
+
+        of_owners = one_of(c.QMGR, owners)
         rows = after.select(table, of_owners).to_pylist()
         old = _definitions_by_key(table, before.select(table, of_owners).to_pylist())
         new = _definitions_by_key(table, rows)
         updated_rows = list(_update_view_rows(table, rows, old, new))
         if table in _ASKED_FOR:
             present = {_view_key(table, row) for row in rows}
-            learned = _new_view_rows(table, with_caches, old, new, membership)
+            learned = _new_view_rows(table, with_caches, old, new, members, joined)
             updated_rows += [row for row in learned if _view_key(table, row) not in present]
         updated = updated.replacing(table, of_owners, updated_rows)
     return updated
-
-
-def _owners_to_propagate(
-    table: str, before: Snapshot, after: Snapshot, hosts: set[str] | None, membership: _Membership
-) -> set[str]:
-    """Return the queue managers whose objects in a table the other members must learn again."""
-    if hosts:
-        owners = set(hosts)
-    else:
-        owners = {change.versions[0][c.QMGR] for change in changed_rows(before, after, [table])}
-    # A new member learns the cluster's objects, and the cluster learns the member's.
-    if membership.joined and table in _ASKED_FOR:
-        clusters = {cluster for _, cluster in membership.joined}
-        owners |= after.names(table, c.QMGR, lambda col: is_in(col(c.CLUSTER), clusters))
-    return owners
-
-
-def _hosted_on(qmgrs: set[str]) -> Condition:
-    """Return a filter for the rows about these queue managers' objects, in any view."""
-    return lambda col: is_in(col(c.QMGR), qmgrs)
 
 
 def _update_view_rows(
@@ -215,7 +193,12 @@ def _cluster_update(old: Row, new: Row, attributes: Sequence[str]) -> Row:
 
 
 def _new_view_rows(
-    table: str, with_caches: Snapshot, old: _Definitions, new: _Definitions, membership: _Membership
+    table: str,
+    with_caches: Snapshot,
+    old: _Definitions,
+    new: _Definitions,
+    members: _Members,
+    joined: set[tuple[str, str]],
 ) -> Iterator[Row]:
     """Yield the cluster cache entries that queue managers would gain from a simulated change.
 
@@ -224,7 +207,7 @@ def _new_view_rows(
     joined the cluster.
     """
     observers_by_cluster = defaultdict(list)
-    for qmgr, cluster in membership.members:
+    for qmgr, cluster in members:
         if qmgr in _observers(with_caches, table):
             observers_by_cluster[cluster].append(qmgr)
     name_column = _ASKED_FOR[table]
@@ -233,11 +216,11 @@ def _new_view_rows(
     for key, definition in new.items():
         owner = definition[c.QMGR]
         cluster = definition[c.CLUSTER]
-        is_new = key not in old or (owner, cluster) in membership.joined
+        is_new = key not in old or (owner, cluster) in joined
         for observer in observers_by_cluster[cluster]:
-            is_full_repository = membership.members[observer, cluster]
+            is_full_repository = members[observer, cluster]
             is_interested = name_column is None or (observer, definition[name_column]) in asked
-            is_unknown_to_it = is_new or (observer, cluster) in membership.joined
+            is_unknown_to_it = is_new or (observer, cluster) in joined
             if observer != owner and (is_full_repository or is_interested) and is_unknown_to_it:
                 yield definition | {c.OBSERVER: observer}
 

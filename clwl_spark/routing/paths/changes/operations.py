@@ -6,8 +6,11 @@ would show.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
+from itertools import chain
+from textwrap import indent
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import InputError, near_names
@@ -90,7 +93,7 @@ class _MessageChannelStatuses:
 
     def rows(self) -> list[Row]:
         """Return all status rows as they are now."""
-        return [row for channel_rows in self._rows.values() for row in channel_rows]
+        return list(chain.from_iterable(self._rows.values()))
 
     def apply(self, change: StatusChange) -> None:
         """Set the status of a channel or queue manager, and that of the senders to it."""
@@ -176,16 +179,16 @@ class SnapshotOutline:
     """
 
     qmgrs: frozenset[str]
-    owners: Mapping[tuple[str, str], frozenset[str]]
-    clusters: Mapping[str, frozenset[str]]
+    owners: Mapping[tuple[str, str], AbstractSet[str]]
+    clusters: Mapping[str, set[str]]
     senders: Mapping[SenderKey, SenderStatus] = field(default_factory=dict)
-    receiving: Mapping[tuple[str, str], frozenset[str]] = field(default_factory=dict)
+    receiving: Mapping[tuple[str, str], AbstractSet[str]] = field(default_factory=dict)
     ends: ChannelEnds = field(default_factory=dict)
     unreadable: frozenset[tuple[str, str]] = frozenset()
 
     def cluster_peers(self, qmgr: str, only: str = "") -> list[str]:
         """Return the other queue managers that share a cluster with this one, or `only` one."""
-        own_clusters = self.clusters.get(qmgr, frozenset())
+        own_clusters = self.clusters.get(qmgr, set())
         candidates = [only] if only else self.clusters
         return sorted(
             peer
@@ -397,7 +400,7 @@ def _set_receiver_status(
     draft.receivers[owner, change.channel] = change.status
     senders = outline.cluster_peers(owner)
     header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
-    connected = outline.receiving.get((owner, change.channel), frozenset())
+    connected = outline.receiving.get((owner, change.channel), set())
     for partner in sorted(connected.union(senders)):
         body = f"{header}\nRQMNAME({partner or ' '}) STATUS({change.status})"
         draft.shown[owner][change.channel, "CLUSRCVR", partner] = _chstatus_output(body)
@@ -443,8 +446,7 @@ def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, own
 
 def _chstatus_output(body: str) -> str:
     """Format attributes as one record of DISPLAY CHSTATUS output."""
-    indented = "\n".join(f"   {line}" for line in body.splitlines())
-    return f"AMQ8417I: Display Channel Status details.\n{indented}"
+    return f"AMQ8417I: Display Channel Status details.\n{indent(body, '   ')}"
 
 
 def require_qmgr(change: str, qmgr: str, outline: SnapshotOutline) -> None:

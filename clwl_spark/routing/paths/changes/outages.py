@@ -15,6 +15,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
+from itertools import chain
+from operator import attrgetter
 from typing import Final
 
 from clwl_spark.errors import InputError
@@ -28,7 +30,7 @@ from clwl_spark.routing.paths.model import MAX_HOPS, Put, StatusOverride
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.routing.paths.repositories import is_isolated, isolated_by_outage
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by, without_empty
 from clwl_spark.tables import columns as c
 
 _STOPPED: Final = "STOPPED"
@@ -84,21 +86,13 @@ class Components:
 
     def outages(self, parts: Iterable[OutageKind] = tuple(OutageKind)) -> list[Outage]:
         """List every possible outage of one channel, queue manager or cluster, of given kinds."""
+        outages = {*self.senders, *(Outage(OutageKind.QMGR, qmgr) for qmgr in self.defined)}
+        for qmgr, channel, cluster in self.rows:
+            outages.add(Outage(OutageKind.CHANNEL, channel, to=qmgr))
+            outages.add(Outage(OutageKind.QMGR, qmgr))
+            outages.add(Outage(OutageKind.CLUSTER, cluster))
         kinds = set(parts)
-        outages: set[Outage] = set()
-        if OutageKind.CHANNEL in kinds:
-            outages |= self.senders
-            outages |= {
-                Outage(OutageKind.CHANNEL, channel, to=qmgr) for qmgr, channel, _ in self.rows
-            }
-        if OutageKind.QMGR in kinds:
-            qmgrs = self.defined | {qmgr for qmgr, _, _ in self.rows}
-            outages |= {Outage(OutageKind.QMGR, qmgr) for qmgr in qmgrs}
-        if OutageKind.CLUSTER in kinds:
-            outages |= {
-                Outage(OutageKind.CLUSTER, cluster) for _, _, cluster in self.rows if cluster
-            }
-        return sorted(outages)
+        return sorted(outage for outage in outages if outage.part in kinds and outage.name)
 
     def hits(self, case: Sequence[Outage]) -> list[StatusOverride]:
         """Return the worst status that simultaneous outages give each cluster channel.
@@ -197,9 +191,8 @@ class _CasePaths:
 
     def __init__(self, base: Paths, case: OutageCase) -> None:
         components = list_components(base.network)
-        self.overrides: dict[tuple[str, str], list[StatusOverride]] = defaultdict(list)
-        for override in sorted(components.hits(case), key=lambda override: override.tier):
-            self.overrides[override.dest_qmgr, override.channel].append(override)
+        worst_last = sorted(components.hits(case), key=attrgetter("tier"))
+        self.overrides = group_by(worst_last, attrgetter("dest_qmgr", "channel"))
         self.down = down_qmgrs(case)
         self.stopped = components.stopped_senders(case)
         network = replace(base.network, failed=self.down, stopped=self.stopped, hits=self.overrides)
@@ -233,12 +226,11 @@ class _CasePaths:
         """
         if flow_hop.hop.place.qmgr in self.isolated:
             return True
-        links = (crossing.link for crossing in flow_hop.crossings)
         return any(
             link.qmgr in self.down
             or link.dest in self.down
             or (link.qmgr, link.channel) in self.stopped
-            for link in links
+            for link in flow_hop.links
         )
 
     def is_absorbed(self, flow_hop: FlowHop) -> bool:
@@ -266,14 +258,12 @@ class _CasePaths:
         flow_hops = self.paths.flow_hops
         for put in puts:
             usual = usual_flow_hops[put]
-            if not self.worsened_statuses(put.qmgr, usual.hop.candidates) and not self.interrupts(
-                usual
+            if not (
+                self.worsened_statuses(put.qmgr, usual.hop.candidates) or self.interrupts(usual)
             ):
                 flow_hops[put] = usual
-        next_puts = (
-            put for flow_hop in self.paths.flow_hops_at(puts).values() for put in flow_hop.next_puts
-        )
-        return {put for put in next_puts if put not in flow_hops}
+        explored = self.paths.flow_hops_at(puts).values()
+        return {put for flow_hop in explored for put in flow_hop.next_puts}.difference(flow_hops)
 
     def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
         """Compute the routes that puts can take during these outages."""
@@ -315,7 +305,7 @@ def paths_during(base: Paths, puts: Mapping[OutageCase, Iterable[Put]]) -> dict[
         requests = [(case, put.request(snapshot_id)) for case in pending for put in pending[case]]
         _plan_for_cases(base, requests)
         following = {case: case.explore(pending[case], usual_flow_hops) for case in pending}
-        pending = {case: next_puts for case, next_puts in following.items() if next_puts}
+        pending = without_empty(following)
         if not pending:
             break
     return {outages: case.paths for outages, case in cases.items()}
@@ -351,7 +341,7 @@ def flow_hops_during(
         pairs = sum(len(altered[case]) + len(to_plan[case]) for case in altered)
         if pairs < _PAIRS_AT_ONCE and number < len(cases):
             continue
-        planned = paths_during(base, {case: puts for case, puts in to_plan.items() if puts})
+        planned = paths_during(base, without_empty(to_plan))
         for done, changes in altered.items():
             found = planned[done].flow_hops if done in planned else {}
             yield (
@@ -407,17 +397,18 @@ def flow_changes_during(
     def puts_at_risk(case: OutageCase) -> list[Put]:
         during = _CasePaths(base, case)
         users = set().union(*(puts_by_component[name] for name in during.affected_names))
-        at_risk = []
-        for put in users:
-            if put.qmgr in during.down:
-                continue
-            is_safe = put in simple_puts and all(map(during.is_absorbed, flows[put].flow_hops))
-            if not is_safe:
-                at_risk.append(put)
-        return sorted(at_risk)
+        return sorted(
+            put
+            for put in users
+            if put.qmgr not in during.down
+            and not (put in simple_puts and all(map(during.is_absorbed, flows[put].flow_hops)))
+        )
 
     for batch in _in_batches((case, puts_at_risk(case)) for case in cases):
-        with_copies = {case: _with_stream_puts(puts, stream_puts) for case, puts in batch.items()}
+        with_copies = {
+            case: chain(puts, *(stream_puts.get(put, ()) for put in puts))
+            for case, puts in batch.items()
+        }
         for case, paths in paths_during(base, with_copies).items():
             yield (
                 case,
@@ -429,12 +420,13 @@ def _puts_by_component(
     base: Paths, flows: Mapping[Put, Flow], stream_puts: Mapping[Put, list[Put]]
 ) -> dict[str, set[Put]]:
     """Map each channel and queue manager to the puts that use it, or whose STREAMQ copies do."""
-    copy_flows = base.flows(copy for copies in stream_puts.values() for copy in copies)
+    copy_flows = base.flows(chain.from_iterable(stream_puts.values()))
     puts: dict[str, set[Put]] = defaultdict(set)
     for put, flow in flows.items():
-        copies = [copy_flows[copy] for copy in stream_puts.get(put, ())]
-        for name in _component_names([flow, *copies]):
-            puts[name].add(put)
+        of_copies = (copy_flows[copy].flow_hops for copy in stream_puts.get(put, ()))
+        for flow_hop in chain(flow.flow_hops, *of_copies):
+            for name in _names_at(flow_hop):
+                puts[name].add(put)
     return puts
 
 
@@ -448,13 +440,6 @@ def _simple_puts(base: Paths, flows: Mapping[Put, Flow]) -> set[Put]:
         for put, flow in flows.items()
         if not flow.problems and not flow.streamed and _leads_forward(flow)
     }
-
-
-def _with_stream_puts(puts: Iterable[Put], stream_puts: Mapping[Put, list[Put]]) -> Iterator[Put]:
-    """Yield each put, followed by the puts to STREAMQs that it causes."""
-    for put in puts:
-        yield put
-        yield from stream_puts.get(put, ())
 
 
 def _in_batches(
@@ -482,18 +467,11 @@ def _leads_forward(flow: Flow) -> bool:
     )
 
 
-def _component_names(flows: Iterable[Flow]) -> Iterator[str]:
-    """Yield the names of the channels and queue managers that traced puts use or choose among."""
-    for flow in flows:
-        for flow_hop in flow.flow_hops:
-            yield from _names_at(flow_hop)
-
-
 def _names_at(flow_hop: FlowHop) -> Iterator[str]:
     for candidate in flow_hop.hop.candidates:
         yield candidate[c.CHANNEL]
-    for crossing in flow_hop.crossings:
-        yield from (crossing.link.qmgr, crossing.link.channel, crossing.link.dest)
+    for link in flow_hop.links:
+        yield from (link.qmgr, link.channel, link.dest)
 
 
 def single_points_of_failure(paths: Paths, puts: Iterable[Put]) -> dict[Put, list[Outage]]:

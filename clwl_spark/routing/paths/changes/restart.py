@@ -19,8 +19,8 @@ from clwl_spark.routing.paths.connections.pairs import Connection, connection_st
 from clwl_spark.routing.paths.connections.start import NEGOTIATED, can_start
 from clwl_spark.routing.paths.connections.triggers import trigger_fault
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
-from clwl_spark.routing.paths.network import Network, cached_per_network
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.network import Network, cached_per_network, one_of
+from clwl_spark.rows import Row, only_keys
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.listeners import as_defined
 from clwl_spark.snapshots.snapshot import Snapshot, every_row, is_in
@@ -65,10 +65,7 @@ def _with_switched_queues(network: Network, before: Network, only: Channels | No
     switches = _xmitq_switches(network, before, only)
     if not switches:
         return snapshot
-    senders = {qmgr for qmgr, _, _ in switches}
-
-    def of_senders(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QMGR), senders)
+    of_senders = one_of(c.QMGR, {qmgr for qmgr, _, _ in switches})
 
     statuses = snapshot.select(CHANNEL_STATUS.name, of_senders).to_pylist()
     for status in statuses:
@@ -194,7 +191,7 @@ def _defined_listeners(snapshot: Snapshot) -> dict[tuple[str, str], Row]:
     defined = {(row[c.QMGR], row[c.OBJECT]) for row in stored}
     listeners = as_defined(snapshot.select(LISTENERS.name).to_pylist(), stored)
     by_key = {(listener[c.QMGR], listener[c.LISTENER]): listener for listener in listeners}
-    return {key: listener for key, listener in by_key.items() if key in defined}
+    return only_keys(by_key, defined)
 
 
 def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obstacle]:
@@ -202,9 +199,7 @@ def obstacles_at_restart(network: Network, channels: Channels) -> Iterator[Obsta
     names = {channel for _, channel in channels}
     without_status = network.snapshot
     for table in (CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS):
-        without_status = without_status.replacing(
-            table.name, lambda col: is_in(col(c.CHANNEL), names), []
-        )
+        without_status = without_status.replacing(table.name, one_of(c.CHANNEL, names), [])
     stopped = Network(without_status, network.stated)
     captured = Network(without_status.unedited)
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import effective_value
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, RowPair, effective_values
 from clwl_spark.snapshots.snapshot import Condition, Snapshot, any_of, every_row
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
@@ -37,12 +37,7 @@ class ChangedRow:
         if self.before and self.after:
             return _row_comparison(self.table).differing(self.before, self.after)
         # A row that is added or removed differs wherever it has a value.
-        keys = TABLES[self.table].keys
-        return [
-            column
-            for column, value in self.versions[0].items()
-            if column not in keys and value is not None
-        ]
+        return list(without_keys(without_nulls(self.versions[0]), TABLES[self.table].keys))
 
     def to_json(self) -> dict[str, Any]:
         """Return the changed row's table, key, and old and new values, for JSON output."""
@@ -94,11 +89,7 @@ def _compare_table(
     else:
         pairs = comparison.pairs(before.select(table, condition), after.select(table, condition))
     for old, new in pairs:
-        yield ChangedRow(
-            table,
-            before=_with_defaults(table, old) if old else None,
-            after=_with_defaults(table, new) if new else None,
-        )
+        yield ChangedRow(table, _with_defaults(table, old), _with_defaults(table, new))
 
 
 def _row_comparison(table: str) -> RowComparison:
@@ -107,8 +98,10 @@ def _row_comparison(table: str) -> RowComparison:
     return effective_values(table, counts=table == QUEUE_STATUS.name)
 
 
-def _with_defaults(table: str, row: Row) -> Row:
+def _with_defaults(table: str, row: Row | None) -> Row | None:
     """Return a snapshot row with MQ's defaults for nulls, and without its provenance columns."""
+    if not row:
+        return None
     defaults = TOPOLOGY_DEFAULTS.get(table, {})
     return {
         column: effective_value(table, column, value) if column in defaults else value

@@ -7,6 +7,7 @@ Source: SEMANTICS 11.
 """
 
 from collections.abc import Iterator, Sequence
+from itertools import product
 from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
@@ -33,36 +34,29 @@ _PRIVILEGED: Final = frozenset({"", "mqm", "MUSR_MQADMIN", "QMQM"})
 _ADMINISTRATORS: Final = frozenset({"mqm", "root", "Administrators", "QMQMADM"})
 
 
-class _GroupPermission(NamedTuple):
-    """A permission, such as PUT, that a group has."""
-
-    group: str
-    permission: str
-
-
 class _Grant(NamedTuple):
     """How far the authority records give a user the permissions that a channel needs.
 
     Attributes:
         missing: the needed permissions that the user's own records lack.
-        groups: the needed permissions that groups have. The user may or may not be a member.
+        groups: (group, needed permission that it has). The user may or may not be a member.
         looks_refused: it seems to be an ordinary user, and no group supplies what is missing.
         rows: the user's own records.
     """
 
     missing: frozenset[str] = frozenset()
-    groups: frozenset[_GroupPermission] = frozenset()
+    groups: frozenset[tuple[str, str]] = frozenset()
     looks_refused: bool = False
     rows: tuple[Row, ...] = ()
 
     @property
     def group_permissions(self) -> set[str]:
         """The needed permissions that at least one group has."""
-        return {granted.permission for granted in self.groups}
+        return {permission for _, permission in self.groups}
 
     def is_less_than(self, old: "_Grant") -> bool:
         """Return whether a user has lost authority since `old`, directly or through a group."""
-        relied_on = {granted for granted in old.groups if granted.permission in self.missing}
+        relied_on = {(group, needed) for group, needed in old.groups if needed in self.missing}
         return bool(self.missing - old.missing or relied_on - self.groups)
 
 
@@ -84,12 +78,16 @@ def check_authority(
         for change in admitting_changes(network, entrance)
     }
     suspects = _users_at_risk(network, entrance, queues, grants)
-    if (
-        not suspects
-        and queues
-        and _is_new_path_without_grant(network, entrance.qmgr, queues[0], grants)
-    ):
-        suspects = list(grants)
+    qmgr = entrance.qmgr
+    if queues and not suspects:
+        # A change may lead messages to a queue to which no group that can connect may put.
+        groups_fall_short = all(
+            grant.missing - grant.group_permissions
+            and "SETALL" in _look_up_authority(network, qmgr, user, ()).group_permissions
+            for user, grant in grants.items()
+        )
+        if groups_fall_short and _is_newly_reached(network, qmgr, queues[0]):
+            suspects = list(grants)
     if not suspects:
         return ChannelCheck(is_assumed=any(grant.missing for grant in grants.values()))
     user = suspects[0]
@@ -130,24 +128,6 @@ def _users_at_risk(
         elif user in suspects and not old_grant.looks_refused:
             suspects.remove(user)  # The change only grants something.
     return suspects
-
-
-def _is_new_path_without_grant(
-    network: Network, qmgr: str, queue: str, grants: dict[str, _Grant]
-) -> bool:
-    """Return whether a change leads messages to a queue that no user's group may put to."""
-    all_fall_short = all(
-        _groups_fall_short(network, qmgr, user, grant) for user, grant in grants.items()
-    )
-    return all_fall_short and _is_newly_reached(network, qmgr, queue)
-
-
-def _groups_fall_short(network: Network, qmgr: str, user: str, grant: _Grant) -> bool:
-    """Return whether a group has a channel's authority to connect, but none has that to put."""
-    if grant.missing <= grant.group_permissions:
-        return False
-    connect_grant = _look_up_authority(network, qmgr, user, ())
-    return "SETALL" in connect_grant.group_permissions
 
 
 def _is_newly_reached(network: Network, qmgr: str, name: str) -> bool:
@@ -192,13 +172,12 @@ def _look_up_authority(network: Network, qmgr: str, user: str, queues: tuple[str
                 missing -= permissions
                 own_rows.append(row)
             elif entity_type == "GROUP" and entity not in _ADMINISTRATORS:
-                groups |= {_GroupPermission(entity, permission) for permission in permissions}
+                groups |= set(product([entity], permissions))
 
     # An administrator needs no records, so a user that has some is probably not one.
     is_ordinary = user in NOBODY or any(entity == name for _, entity in records)
-    out_of_reach = missing - {granted.permission for granted in groups}
-    looks_refused = is_ordinary and bool(out_of_reach)
-    return _Grant(frozenset(missing), frozenset(groups), looks_refused, tuple(own_rows))
+    grant = _Grant(frozenset(missing), frozenset(groups), rows=tuple(own_rows))
+    return grant._replace(looks_refused=is_ordinary and bool(missing - grant.group_permissions))
 
 
 def _authority_records(

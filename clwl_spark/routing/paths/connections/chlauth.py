@@ -125,8 +125,10 @@ def _rule_precedence(rule: _RuleDefinition) -> tuple[object, ...]:
     # The listener applies BLOCKADDR before it knows the channel's name.
     is_after_listener = rule.type != "BLOCKADDR"
     name_generality = ("*" in rule.profile, profile_generality(rule.profile))
-    patterns = (unquote_value(rule.attributes.get(keyword, "*")) for keyword in RULE_CONDITIONS)
-    condition_generality = [_pattern_generality(pattern) for pattern in patterns]
+    condition_generality = [
+        _pattern_generality(unquote_value(rule.attributes.get(keyword, "*")))
+        for keyword in RULE_CONDITIONS
+    ]
     return is_after_listener, name_generality, RULE_TYPES.index(rule.type), condition_generality
 
 
@@ -171,8 +173,7 @@ def _alternative_conditions(definition: _RuleDefinition) -> list[dict[str, str]]
     attributes = definition.attributes
     if definition.type == "BLOCKADDR":
         return [{"ADDRESS": address} for address in unquote_list(attributes.get("ADDRLIST", ""))]
-    keywords = [keyword for keyword in RULE_CONDITIONS if keyword in attributes]
-    return [{keyword: unquote_value(attributes[keyword]) for keyword in keywords}]
+    return [{key: unquote_value(attributes[key]) for key in RULE_CONDITIONS if key in attributes}]
 
 
 def _build_rule(
@@ -350,7 +351,7 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
     if not newly_blocked:
         return
     # With a blank user, a client runs as whoever it names. Any user may be an administrator.
-    users = _possible_users(network, entrance)
+    users = {change.new.user for change in admitting_changes(network, entrance)}
     if "" in users or "*MQADMIN" in newly_blocked or newly_blocked & users:
         names = join_names(map(quote_value, newly_blocked))
         text = f"a CHLAUTH rule on {qmgr} now blocks {names} on channel {channel}"
@@ -366,15 +367,9 @@ def _blocked_users(network: Network, qmgr: str, channel: str) -> set[str]:
         if rule.type == "BLOCKUSER":
             return set(unquote_list(rule.attributes["USERLIST"])) - NOBODY
     # Scripts leave out MQ's default rule.
-    default = "" if network.captured(qmgr, "DUMP") else "*MQADMIN"
-    return set(unquote_list(default))
+    return set() if network.captured(qmgr, "DUMP") else {"*MQADMIN"}
 
 
 def admitting_changes(network: Network, entrance: Entrance) -> list[_RuleChange]:
     """Return the rules that may admit a connection now, each with the one that did before."""
     return [change for change in _rule_changes(network, entrance) if not change.new.blocks]
-
-
-def _possible_users(network: Network, entrance: Entrance) -> set[str]:
-    """Return the MCAUSER values that a channel may run as, given its CHLAUTH rules."""
-    return {change.new.user for change in admitting_changes(network, entrance)}

@@ -65,9 +65,8 @@ def check_changed_address(ends: ChannelPair) -> Iterator[Obstacle]:
 
 def check_retried_address(ends: ChannelPair) -> Iterator[Obstacle]:
     """Yield a warning if a channel retries at an address that its partner does not advertise."""
-    if not ends.caller or ends.connection.is_automatic:
-        return
-    if "RETRYING" not in ends.statuses or ends.calls_group:
+    is_manual = ends.caller and not ends.connection.is_automatic
+    if not is_manual or "RETRYING" not in ends.statuses or ends.calls_group:
         return
     called = ends.entrance.qmgr
     advertised = {

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.text.lists import join_names
@@ -44,11 +43,31 @@ def check_listener(ends: ChannelPair) -> Iterator[Obstacle]:
 
 def check_changed_listener(ends: ChannelPair) -> Iterator[Obstacle]:
     """Yield a warning if a change removes or restricts the listener that a channel calls."""
-    loss = _lost_listener(ends.old, ends) if ends.old else None
-    if loss:
-        text = f"listener {loss.listener[c.LISTENER]} on {ends.entrance.qmgr} {loss.predicate}"
+    old = ends.old
+    # `check_listener` reports a wrong port.
+    if not old or (old.called_listeners and ends.listeners and not ends.called_listeners):
+        return
+    for port, before in old.listeners.items():
+        if not old.called_listeners:
+            # It is not known which listener the channel uses, so each one counts.
+            after = ends.listeners.get(port)
+        elif before in old.called_listeners:
+            after = next(iter(ends.called_listeners), None)
+        else:
+            continue
+        if after is None:
+            loss = f"no longer listens on port {port}"
+        elif starts_with_qmgr(before) and not starts_with_qmgr(after):
+            loss = "no longer starts with its queue manager"
+        elif after[c.IPADDR] and after[c.IPADDR] != before[c.IPADDR]:
+            loss = f"now listens only on '{after[c.IPADDR]}'"
+        else:
+            continue
+        listener = after or before
+        text = f"listener {listener[c.LISTENER]} on {ends.entrance.qmgr} {loss}"
         fix = f"check that senders still connect, and run {_display_listeners(ends)}"
-        yield _listener_doubt(ends, loss.listener, text, fix)
+        yield _listener_doubt(ends, listener, text, fix)
+        return
 
 
 def _wrong_port_obstacle(ends: ChannelPair) -> Obstacle:
@@ -108,31 +127,3 @@ def _start_listener_advice(listener: Row) -> str:
         return start
     alter = commands.alter("LISTENER", listener[c.LISTENER], TRPTYPE="TCP", CONTROL="QMGR")
     return f"{start} and, so that it starts with its queue manager, {alter}"
-
-
-class _ListenerLoss(NamedTuple):
-    """A listener, and what a change does to it, such as "no longer listens on port 1414"."""
-
-    listener: Row
-    predicate: str
-
-
-def _lost_listener(old: ChannelPair, new: ChannelPair) -> _ListenerLoss | None:
-    """Return a channel's listener that a change removes or restricts, if there is one."""
-    if old.called_listeners and new.listeners and not new.called_listeners:
-        return None  # `check_listener` reports the port.
-    for port, before in old.listeners.items():
-        if not old.called_listeners:
-            # It is not known which listener the channel uses, so each one counts.
-            after = new.listeners.get(port)
-        elif before in old.called_listeners:
-            after = next(iter(new.called_listeners), None)
-        else:
-            continue
-        if after is None:
-            return _ListenerLoss(before, f"no longer listens on port {port}")
-        if starts_with_qmgr(before) and not starts_with_qmgr(after):
-            return _ListenerLoss(after, "no longer starts with its queue manager")
-        if after[c.IPADDR] and after[c.IPADDR] != before[c.IPADDR]:
-            return _ListenerLoss(after, f"now listens only on '{after[c.IPADDR]}'")
-    return None

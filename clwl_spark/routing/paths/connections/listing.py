@@ -79,7 +79,7 @@ def _clussdr_partners(network: Network, sender: Row, owners: set[str]) -> list[s
         common_clusters = clusters(CLUSTER_SENDERS, sender[c.QMGR]) & clusters(
             CLUSTER_CHANNELS, owner
         )
-        has_address = any(address in addresses for address in advertised)
+        has_address = not addresses.isdisjoint(advertised)
         has_host = any(address.host in hosts for address in advertised)
         return bool(common_clusters), has_address, has_host
 

@@ -104,7 +104,11 @@ def check_seqwrap(ends: ChannelPair) -> Iterator[Obstacle]:
             fix = alter_channel(at_fault, SEQWRAP=receiving)
         yield ends.obstacle(ChannelAnswer.NO, "SEQWRAP", text, fix, at_fault)
     elif ends.old and sending != receiving:
-        yield from _changed_seqwrap_doubts(ends.old, ends)
+        definitions = (ends.sender, ends.receiver)
+        for end, old, new in zip(definitions, _seqwraps(ends.old), _seqwraps(ends), strict=True):
+            if old and new and old != new:
+                text = f"channel {ends.connection.channel} on {end[c.QMGR]} now has SEQWRAP({new})"
+                yield ends.unconfirmed("SEQWRAP", f"{text}, which its other end must match", end)
 
 
 def _seqwraps(ends: ChannelPair) -> _EndValues:
@@ -114,12 +118,3 @@ def _seqwraps(ends: ChannelPair) -> _EndValues:
         return ends.network.attribute(qmgr, "channel", channel, "SEQWRAP", _DEFAULT_SEQWRAP)
 
     return _EndValues(seqwrap(ends.sender), seqwrap(ends.receiver))
-
-
-def _changed_seqwrap_doubts(old: ChannelPair, new: ChannelPair) -> Iterator[Obstacle]:
-    """Yield a warning for each end whose SEQWRAP a change alters."""
-    definitions = (new.sender, new.receiver)
-    for end, before, after in zip(definitions, _seqwraps(old), _seqwraps(new), strict=True):
-        if before and after and before != after:
-            text = f"channel {new.connection.channel} on {end[c.QMGR]} now has SEQWRAP({after})"
-            yield new.unconfirmed("SEQWRAP", f"{text}, which its other end must match", end)

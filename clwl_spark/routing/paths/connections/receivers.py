@@ -36,12 +36,10 @@ def check_channel_pair(ends: ChannelPair) -> Iterator[Obstacle]:
 
 def _has_no_conname(ends: ChannelPair) -> bool:
     """Return whether each end that could open the connection is known to have no CONNAME."""
-    callers = [ends.sender, ends.receiver] if ends.is_requested else [ends.sender]
-    is_captured = all(
-        caller[c.CONNAME] is not None or ends.network.is_scripted(caller[c.QMGR])
-        for caller in callers
+    return all(
+        not end[c.CONNAME] and (end[c.CONNAME] is not None or ends.network.is_scripted(end[c.QMGR]))
+        for end in (ends.sender, ends.caller)
     )
-    return is_captured and not any(caller[c.CONNAME] for caller in callers)
 
 
 def _missing_receiver_obstacles(ends: ChannelPair) -> Iterator[Obstacle]:

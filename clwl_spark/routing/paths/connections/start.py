@@ -48,8 +48,9 @@ def _can_cluster_sender_start(network: Network, connection: Connection) -> Chann
     check = can_start(network, connection._replace(qmgr=""))
 
     # Only a QMGRMAP rule can give this sender other access than the rest.
-    networks = [network, network.before] if network.before else [network]
-    if any(has_qmgrmap_rules(side, connection.dest) for side in networks):
+    before = network.before
+    dest = connection.dest
+    if has_qmgrmap_rules(network, dest) or (before and has_qmgrmap_rules(before, dest)):
         access = _run_checks(network, connection, checks=())
         common = [
             obstacle

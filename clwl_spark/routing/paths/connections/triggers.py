@@ -20,15 +20,7 @@ class TriggerFault(NamedTuple):
     """Why a trigger does not start a channel, or may not, and the command that corrects it."""
 
     text: str
-    fix: str
-    is_certain: bool = True
-    is_misnamed: bool = False
-
-
-class _TriggerProblem(NamedTuple):
-    """What is wrong with a transmission queue, as a predicate such as "has no INITQ"."""
-
-    predicate: str
+    fix: str = ""
     is_certain: bool = True
     is_misnamed: bool = False
 
@@ -42,8 +34,7 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
     problem = next(chain(trigger.faults(), trigger.doubts()), None)
     if problem is None:
         return None
-    text = f"{xmitq} {problem.predicate}"
-    return TriggerFault(text, trigger.fix(problem), problem.is_certain, problem.is_misnamed)
+    return problem._replace(text=f"{xmitq} {problem.text}", fix=trigger.fix(problem))
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,27 +60,27 @@ class _Trigger:
         """Whether TRIGMPRI keeps messages of low priority from triggering."""
         return self.attribute("TRIGMPRI", default="0") not in (None, "0")
 
-    def faults(self) -> Iterator[_TriggerProblem]:
+    def faults(self) -> Iterator[TriggerFault]:
         """Yield the reasons why the trigger does not start the channel, the most basic first."""
         trigger_type = self.attribute("TRIGTYPE", default="FIRST")
         if not self.network.queue(self.qmgr, self.xmitq).get(c.TRIGGERED):
             is_captured = self.network.is_scripted(self.qmgr) or trigger_type is not None
-            yield _TriggerProblem("does not trigger it", is_certain=is_captured)
+            yield TriggerFault("does not trigger it", is_certain=is_captured)
         if trigger_type == "NONE":
-            yield _TriggerProblem("has TRIGTYPE(NONE)")
+            yield TriggerFault("has TRIGTYPE(NONE)")
         initq = self.attribute("INITQ")
         if initq == "":
-            yield _TriggerProblem("has no INITQ")
+            yield TriggerFault("has no INITQ")
         if _is_disabled(self.network.queue(self.qmgr, initq or "")):
-            yield _TriggerProblem(f"has INITQ({initq}), which is disabled")
+            yield TriggerFault(f"has INITQ({initq}), which is disabled")
         for keyword, kind in (("INITQ", "queue"), ("PROCESS", "process")):
             name = self.attribute(keyword)
             if name and exists(self.network, self.qmgr, kind, name) is False:
                 setting = commands.parameter(keyword, name)
-                yield _TriggerProblem(f"has {setting}, which is not defined", is_misnamed=True)
+                yield TriggerFault(f"has {setting}, which is not defined", is_misnamed=True)
         yield from self._other_channel_faults()
 
-    def _other_channel_faults(self) -> Iterator[_TriggerProblem]:
+    def _other_channel_faults(self) -> Iterator[TriggerFault]:
         """Yield a fault if TRIGDATA, or the process's USERDATA, names another channel."""
         if process := self.naming_process:
             named = self.network.attribute(self.qmgr, "process", process, "USERDATA")
@@ -100,11 +91,11 @@ class _Trigger:
         # If neither names a channel, the channel initiator looks for one that serves the queue.
         if named and named != self.channel:
             serves_same_queue = self.network.channel(self.qmgr, named).get(c.XMITQ) == self.xmitq
-            yield _TriggerProblem(f"has {setting}", is_misnamed=not serves_same_queue)
+            yield TriggerFault(f"has {setting}", is_misnamed=not serves_same_queue)
 
-    def doubts(self) -> Iterator[_TriggerProblem]:
+    def doubts(self) -> Iterator[TriggerFault]:
         """Yield the reasons why the trigger may not start the channel for every message."""
-        doubt = partial(_TriggerProblem, is_certain=False)
+        doubt = partial(TriggerFault, is_certain=False)
         process = self.naming_process
         if process and self.network.is_secret(self.qmgr, "process", process, "USERDATA"):
             yield doubt(f"has PROCESS({process}), whose USERDATA is not stored")
@@ -116,11 +107,11 @@ class _Trigger:
         if self.has_priority_threshold:
             yield doubt(f"triggers only from priority {self.attribute('TRIGMPRI')}")
 
-    def fix(self, problem: _TriggerProblem) -> str:
+    def fix(self, problem: TriggerFault) -> str:
         """Return the commands that set up MQ's standard trigger, and where to run them."""
         settings = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": self.channel}
         settings |= disposition(self.network.queue(self.qmgr, self.xmitq))
-        if "PROCESS(" in problem.predicate:
+        if "PROCESS(" in problem.text:
             settings["PROCESS"] = ""
         priority = 0 if self.has_priority_threshold else None
         command = commands.command(

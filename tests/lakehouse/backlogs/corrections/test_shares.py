@@ -10,8 +10,7 @@ from support.reference.records import message_id, number_of, traced_put, write_t
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs.corrections.decisions import decide
 from clwl_spark.lakehouse.backlogs.corrections.model import Group, Path, RecordedPut, Records
-from clwl_spark.lakehouse.backlogs.corrections.rewriting import ending_row
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, ending_row
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.planning.plans import RuleSet
