@@ -9,6 +9,7 @@ Source: SEMANTICS 4 (IBM's algorithm page for `v9`, Hughson's deck for `v7`).
 
 from collections.abc import Sequence
 from functools import reduce
+from itertools import chain
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -29,7 +30,7 @@ from clwl_spark.rules.elimination import (
     keep_shared_clusters,
 )
 from clwl_spark.rules.exit import keep_what_exit_keeps
-from clwl_spark.rules.marking import CHOICE_KEY, Rule, keep_one_row_per_route
+from clwl_spark.rules.marking import CHOICE_KEY, ROUTE_ORDER, Rule, keep_one_row_per_route
 from clwl_spark.spark.materialize import constant_columns
 from clwl_spark.tables import columns as c
 
@@ -94,20 +95,17 @@ def apply_rules(
     exit_rule = () if exit_function is None else (keep_what_exit_keeps(exit_function),)
     active = _without_idle_rules(AFTER_EXIT[algorithm], candidates)
     rules = (*BEFORE_EXIT[algorithm], *exit_rule, *active)
-    partitioned = (
-        _partition_by_choice(candidates)
-        if not COMPARED_COLUMNS.keys().isdisjoint(active)
-        else candidates
-    )
-    unmarked = partitioned.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
+    if not COMPARED_COLUMNS.keys().isdisjoint(active):
+        # This order suits the windows of all rules.
+        candidates = candidates.repartition(*CHOICE_KEY)
+        candidates = candidates.sortWithinPartitions(*CHOICE_KEY, *ROUTE_ORDER)
+    unmarked = candidates.withColumn(c.ELIMINATED_BY, F.lit(None).cast("int"))
     return reduce(lambda frame, rule: frame.transform(rule), rules, unmarked)
 
 
 def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
     """Drop the workload rules whose compared attributes are known to be equal on all routes."""
-    same = constant_columns(
-        candidates, sorted({x for names in COMPARED_COLUMNS.values() for x in names})
-    )
+    same = constant_columns(candidates, sorted(set(chain.from_iterable(COMPARED_COLUMNS.values()))))
 
     def is_idle(rule: Rule) -> bool:
         names = COMPARED_COLUMNS[rule]
@@ -118,10 +116,3 @@ def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Ru
         ).issuperset(names)
 
     return [x for x in rules if x not in COMPARED_COLUMNS or not is_idle(x)]
-
-
-def _partition_by_choice(candidates: DataFrame) -> DataFrame:
-    """Partition and sort candidate routes once, to suit the window functions of all rules."""
-    return candidates.repartition(*CHOICE_KEY).sortWithinPartitions(
-        *CHOICE_KEY, c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS
-    )

@@ -34,7 +34,7 @@ from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.function_references import USER_ERRORS, import_function
-from clwl_spark.rules.marking import CHOICE_KEY, Rule, eliminate, in_play
+from clwl_spark.rules.marking import CHOICE_KEY, ROUTE_ORDER, Rule, eliminate, in_play
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, VIEWER, TopologyFrames
 from clwl_spark.spark.embedded import missing_jvm_hint
 from clwl_spark.spark.frames import greatest_by
@@ -42,15 +42,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.spark.session_copies import in_session, origin_of
 from clwl_spark.tables import columns as c
 
-_ROW_KEY = (
-    *CHOICE_KEY,
-    c.DEST_QMGR,
-    c.DEST_OBJECT,
-    c.CHANNEL,
-    c.IS_ALIAS,
-    c.INSTANCE_CLUSTER,
-    c.CHANNEL_CLUSTER,
-)
+_ROW_KEY = (*CHOICE_KEY, *ROUTE_ORDER, c.INSTANCE_CLUSTER, c.CHANNEL_CLUSTER)
 _KEPT = "kept_by_exit"
 _REQUEST: Final = (
     c.SNAPSHOT_ID,
@@ -130,7 +122,7 @@ def with_exit_columns(
         for attributes in (qmgrs, channels, queues):
             shared = [x for x in attributes.columns if x in frame.columns]
             frame = frame.join(attributes, shared, "left")
-        unknown = {x: F.lit(None).cast("bigint") for x in (c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR)}
+        unknown = dict.fromkeys((c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR), F.lit(None).cast("bigint"))
         # An exit may make a view of its input, and query that in the user's session.
         return exit_function(in_session(frame.withColumns(unknown), origin_of(frame.sparkSession)))
 
@@ -156,16 +148,12 @@ def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
                 # Connect looks for a column no sooner than this.
                 kept.columns  # noqa: B018
         except USER_ERRORS as error:
-            raise _exit_error(reference, error, destinations) from error
+            problem = f"exit '{reference}' raised {type(error).__name__}: {str(error).rstrip('.')}"
+            hint = missing_jvm_hint(destinations.sparkSession)
+            raise ExitFunctionError(problem + hint) from error
         return kept
 
     return rule
-
-
-def _exit_error(reference: str, error: BaseException, destinations: DataFrame) -> ExitFunctionError:
-    """Build the error for a workload exit that raised, with a hint if it may need a JVM."""
-    problem = f"exit '{reference}' raised {type(error).__name__}: {str(error).rstrip('.')}"
-    return ExitFunctionError(problem + missing_jvm_hint(destinations.sparkSession))
 
 
 def _object_attributes(

@@ -11,7 +11,8 @@ Source: SEMANTICS 6 and 11.
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
-from itertools import groupby
+from itertools import chain
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request
@@ -20,7 +21,7 @@ from clwl_spark.routing.links.hops import LEG_RESULT, HopReader, LegRow
 from clwl_spark.routing.links.legs import SETTLED, Leg
 from clwl_spark.routing.links.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, EFFECTIVE_BINDING
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables.hops import DISPOSITION, ENDING_COLUMNS, ENDING_ID
 
 _ENDING_ID_CELL: Final = LEG_RESULT.names.index(ENDING_ID)
@@ -75,8 +76,7 @@ class LegResults:
         new_legs = dict.fromkeys(leg for leg in legs if leg not in self.rows)
         rows, endings = self._reader.results(new_legs)
         self.rows |= rows
-        for ending_id, group in groupby(endings, lambda ending: ending[ENDING_ID]):
-            self._endings[ending_id] = list(group)
+        self._endings |= group_by(endings, itemgetter(ENDING_ID))
 
     def endings(self, leg: Leg) -> Sequence[Row]:
         """Return the rows of `hop_endings` of a leg that was added."""
@@ -114,16 +114,16 @@ def options_by_header(
     The keys are ON_OPEN for those that do, and NOT_FIXED for the others. Pass no `bind_default` for
     a leg on which that makes no difference.
     """
-    groups: dict[str, list[int]] = {}
-    for code in options:
-        is_fixed = False
-        if bind_default is not None:
-            # The application's bind option applies only to the first hop.
-            kind = binding_kind(code, bind_default) if is_first else bind_default
-            is_fixed = kind == BY_OPEN or (kind == BY_GROUP and bool(code & IN_GROUP))
-        bind = Bind.ON_OPEN if is_fixed else Bind.NOT_FIXED
-        groups.setdefault(bind.value, []).append(code)
-    return {bind: _option_bits(codes) for bind, codes in groups.items()}
+
+    def header_of(code: int) -> str:
+        # The application's bind option applies only to the first hop.
+        kind = bind_default
+        if is_first and bind_default is not None:
+            kind = binding_kind(code, bind_default)
+        is_fixed = kind == BY_OPEN or (kind == BY_GROUP and code & IN_GROUP)
+        return Bind.ON_OPEN.value if is_fixed else Bind.NOT_FIXED.value
+
+    return {bind: _option_bits(codes) for bind, codes in group_by(options, header_of).items()}
 
 
 def _option_bits(codes: Sequence[int]) -> OptionBits:
@@ -145,7 +145,7 @@ def find_cases(
         {leg._replace(bind=bind): bits for bind, bits in by_header.items()}
         for leg, by_header in zip(legs, headers, strict=True)
     ]
-    distinct_variants = dict.fromkeys(variant for own in variants_by_leg for variant in own)
+    distinct_variants = dict.fromkeys(chain.from_iterable(variants_by_leg))
     steps = _length_steps(list(distinct_variants), lengths, results)
 
     cases_by_leg = []

@@ -9,7 +9,7 @@ Source: SEMANTICS 6 and 11.
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -291,8 +291,7 @@ class LegGraph:
             departures += plan_lists.departures(index, plan)
             if plans.is_publication[plan] or self.nodes[index].arrival == SETTLED:
                 continue
-            to_widen = self._note_bindings(index, plan, plan_lists)
-            if to_widen is not None:
+            if (to_widen := self._note_bindings(index, plan, plan_lists)) is not None:
                 sets_to_widen[self.plan_ids[index]].append(to_widen)
         self._add_candidates(sets_to_widen)
         return departures
@@ -320,7 +319,9 @@ class LegGraph:
             self.handle_routes[index] = set(routes)
             return self.handle_routes[index]
 
-        if self._can_bind(node, plans.bind_defaults[plan]):
+        options = self._ahead.options if self._ahead else (node.options,)
+        implied = HAS_OPEN if self._semantics.shares_null_opens else 0
+        if _has_binding_key(options, plans.bind_defaults[plan], implied, is_first=node.hop == 1):
             self.bound_routes[index] = set()
             bindable = self.bindable_routes[node.place]
             bindable.update(routes)
@@ -339,12 +340,6 @@ class LegGraph:
                 for route_set in route_sets[plan_id]:
                     route_set.add(route)
 
-    def _can_bind(self, node: Node, bind_default: int) -> bool:
-        """Return whether an application's handle or a group can bind a node's messages."""
-        options = self._ahead.options if self._ahead else (node.options,)
-        implied = HAS_OPEN if self._semantics.shares_null_opens else 0
-        return _has_binding_key(options, bind_default, implied, is_first=node.hop == 1)
-
     def _evaluate(
         self, plans: BucketPlans, departures: Sequence[Departure], *, is_last: bool
     ) -> None:
@@ -356,7 +351,7 @@ class LegGraph:
 
         results = self._last_results if is_last else self._inner_results
         cases = self._cases(plans, departures, legs, results)
-        case_legs = [case.leg for own_cases in cases for case in own_cases]
+        case_legs = [case.leg for case in chain.from_iterable(cases)]
         results.add(case_legs)
 
         outcome_rows = []
@@ -391,7 +386,7 @@ class LegGraph:
             np.array([departure.is_bound for departure in departures]),
         )
         answers = decode_dictionaries(answer_codes.answers(codes))
-        columns: dict[str, Any] = {name: answers[name] for name in answers.column_names}
+        columns = dict(zip(answers.column_names, answers.columns, strict=True))
         columns[c.SNAPSHOT_ID] = [self._refs[node.position].snapshot_id for node in nodes]
         columns[HOP] = pa.array([node.hop for node in nodes], pa.int32())
         return plans.with_requests(pa.table(columns))
@@ -422,10 +417,9 @@ class LegGraph:
         if result.to is None:
             return NO_NODE, None
         key = (node.request.snapshot_id, leg.at_qmgr, leg.channel, result.to, result.arrival)
-        crossing = self._crossings.get(key)
-        if crossing is None:
-            crossing = self._find_crossing(*key)
-            self._crossings[key] = crossing
+        if key not in self._crossings:
+            self._crossings[key] = self._find_crossing(*key)
+        crossing = self._crossings[key]
 
         # The channel opens the queue, so its DEFBIND applies and there is no open_id.
         options = node.options & (IN_GROUP | NONPERSISTENT | PERSISTENT)

@@ -19,7 +19,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.walk import NO_NODE, OPTION_CODES, PAIR
-from clwl_spark.mq.vocabulary import Persistence
 from clwl_spark.routing.plans.classes import COUNT, LONGEST, REQUEST_SCHEMA, SHORTEST, ClassMap
 from clwl_spark.routing.transport.blocks import BIND_CODES, CLASS_ID, FOR_WALK, START, TRAITS
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -41,12 +40,6 @@ START_SCHEMA: Final = pa.schema(
     ]
 )
 _MAGNITUDE: Final = "magnitude"
-
-
-def persistence_column() -> Column:
-    """Return each message's `Persistence`."""
-    flag = F.col(c.PERSISTENT)
-    return F.when(flag, Persistence.YES.value).when(~flag, Persistence.NO.value).otherwise(0)
 
 
 def count_starts(
@@ -71,7 +64,7 @@ def count_starts(
         *also,
     )
     if has_steps:
-        rows = _times_to_positions(rows, _valid_from(refs))
+        rows = _times_to_positions(rows, valid_from_times(refs))
 
     magnitude = F.floor(F.log2(F.col(c.MSG_LENGTH) + 1.0)).alias(_MAGNITUDE)
     groups = rows.select("*", magnitude).groupBy(*REQUEST, POSITION, OPTIONS, *also, _MAGNITUDE)
@@ -86,11 +79,12 @@ def count_starts(
 def _options_column(columns: Collection[str]) -> Column:
     """Return each message's OPTIONS, reading only the `columns` that can have values."""
     bind_codes = [F.when(F.col(c.BIND) == bind, code) for bind, code in BIND_CODES.items()]
+    persistent = F.col(c.PERSISTENT)
     parts = {
         c.BIND: F.coalesce(*bind_codes),
         c.OPEN_ID: F.when(F.col(c.OPEN_ID).isNotNull(), HAS_OPEN).otherwise(0),
         c.GROUP_ID: F.when(F.col(c.GROUP_ID).isNotNull(), IN_GROUP).otherwise(0),
-        c.PERSISTENT: persistence_column() * NONPERSISTENT,
+        c.PERSISTENT: F.when(persistent, PERSISTENT).when(~persistent, NONPERSISTENT).otherwise(0),
     }
     return sum((part for name, part in parts.items() if name in columns), F.lit(0))
 
@@ -126,7 +120,7 @@ def count_packed_starts(messages: pa.Table, refs: Sequence[SnapshotRef]) -> pa.T
     _, binary_exponent = np.frexp(length + 1.0)
     keys = {
         c.PLAN_ID: messages[c.PLAN_ID],
-        POSITION: _positions(_valid_from(refs), messages[c.PUT_TIME]),
+        POSITION: _positions(valid_from_times(refs), messages[c.PUT_TIME]),
         OPTIONS: _option_codes(messages),
         _MAGNITUDE: binary_exponent,
     }
@@ -216,7 +210,7 @@ class StartMap:
         return codes * (len(self.limits) + 1) + exceeded
 
 
-def _valid_from(refs: Sequence[SnapshotRef]) -> NDArray[np.int64]:
+def valid_from_times(refs: Sequence[SnapshotRef]) -> NDArray[np.int64]:
     return np.array([ref.valid_from for ref in refs], np.int64)
 
 

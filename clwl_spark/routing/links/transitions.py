@@ -8,10 +8,10 @@ Source: SEMANTICS 6 and 11.
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import Final, NamedTuple
+from typing import Final
 
 import numpy as np
 import pyarrow as pa
@@ -35,7 +35,7 @@ from clwl_spark.routing.links.leg_cases import (
 )
 from clwl_spark.routing.links.leg_graph import GraphLeg, LegGraph, Node, with_dest_object
 from clwl_spark.routing.links.legs import SETTLED
-from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap
+from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap, valid_from_times
 from clwl_spark.routing.planning.name_classes import NameClasses
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.plans.classes import LONGEST, SHORTEST, DistinctPuts, requests_in
@@ -122,7 +122,7 @@ def _distinct_routes(qmgr: str, bindings: pa.Table) -> pa.Table:
     """Return the BOUND_ROUTES of some of a queue manager's bindings."""
     _, rows = factorize_rows(bindings.select([*NAMES, *ROUTE]))
     columns = {c.QMGR: pa.repeat(qmgr, len(rows))}
-    columns |= {name: rows[name] for name in (*NAMES, *ROUTE)}
+    columns |= zip(rows.column_names, rows.columns, strict=True)
 
     # Each reply can have its own queue, but they all take the same few channels.
     keeps_name = pc.equal(rows[c.OBJECT_NAME], rows[c.DEST_OBJECT])
@@ -163,8 +163,7 @@ def plan_walk(  # noqa: PLR0913
     start_rows = _add_first_nodes(graph, _first_nodes(puts.rows, refs, limits), limits)
     graph.complete()
 
-    since = np.array([ref.valid_from for ref in refs], np.int64)
-    starts = StartMap(puts.class_map(has_hops=True), since, limits, start_rows)
+    starts = StartMap(puts.class_map(has_hops=True), valid_from_times(refs), limits, start_rows)
     if ahead:
         starts = replace(starts, names=graph.name_numbers, planned_lengths=len(ahead.lengths))
     stops = last_stops(plans.tables, refs, {leg.use for leg in graph.legs if leg.use})
@@ -194,19 +193,10 @@ def _stored_routes(
             yield place._replace(object_name=puts.classes.unknown_as(place.object_name)), route
 
 
-class _Start(NamedTuple):
-    """A first put, for messages that exceed a number of the length limits."""
-
-    request: Request
-    position: int
-    options: int
-    exceeded: int
-
-
 def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[int]) -> list[Node]:
     """List a node for each start and each class of lengths in its range, in a fixed order."""
     position_of = {ref.snapshot_id: position for position, ref in enumerate(refs)}
-    starts: set[_Start] = set()
+    starts: dict[Request, set[tuple[int, int, int]]] = defaultdict(set)
     # Explanations quote the longest message that is known to be in the class.
     longest_known: dict[tuple[str, int], int] = defaultdict(int)
     details = as_tuples(rows.select([POSITION, OPTIONS, SHORTEST, LONGEST]))
@@ -215,28 +205,19 @@ def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[i
         if position is None:
             position = position_of[request.snapshot_id]
         for exceeded in range(bisect_left(limits, shortest), bisect_left(limits, longest) + 1):
-            starts.add(_Start(request, position, options, exceeded))
+            starts[request].add((position, options, exceeded))
         for length in (shortest, longest):
             key = request.object_name, bisect_left(limits, length)
             longest_known[key] = max(longest_known[key], length)
 
     nodes = []
-    for request, position, options, exceeded in _in_fixed_order(starts):
-        length = 0
-        if exceeded:
-            length = longest_known[request.object_name, exceeded] or limits[exceeded]
-        nodes.append(Node(1, position, request, options, length))
+    for request in sorted(starts, key=lambda request: request.in_order):
+        for position, options, exceeded in sorted(starts[request]):
+            length = 0
+            if exceeded:
+                length = longest_known[request.object_name, exceeded] or limits[exceeded]
+            nodes.append(Node(1, position, request, options, length))
     return nodes
-
-
-def _in_fixed_order(starts: Collection[_Start]) -> list[_Start]:
-    """Sort starts by all their fields. Many share a request, so the requests are ranked first."""
-    requests = sorted({start.request for start in starts}, key=lambda request: request.in_order)
-    rank_of = {request: rank for rank, request in enumerate(requests)}
-    return sorted(
-        starts,
-        key=lambda start: (rank_of[start.request], start.position, start.options, start.exceeded),
-    )
 
 
 def _add_first_nodes(
@@ -268,9 +249,8 @@ def _build_table(
     )
     order = np.argsort(sort_keys, kind="stable")
     legs = [graph.legs[index] for index in order]
-    leg_rows = pa.concat_tables(graph.leg_rows or [HOPS.arrow(HOPS.names).empty_table()]).take(
-        order
-    )
+    parts = graph.leg_rows or [HOPS.arrow(HOPS.names).empty_table()]
+    leg_rows = pa.concat_tables(parts).take(order)
     first_leg = np.searchsorted(sort_keys[order], np.arange(node_count + 1)).astype(np.int32)
     bound_counts = [len(graph.bound_routes.get(index, ())) for index in range(node_count)]
 
@@ -347,9 +327,12 @@ def _case_table(
     classes: NameClasses | None,
 ) -> Cases:
     """Build the kernel's cases. `sorted_index` has the index in `legs` of each of the graph's."""
-    cases = [(index, leg.base, leg.case) for index, leg in enumerate(legs) if leg.case]
-    bases = np.array([sorted_index[base] for _, base, _ in cases], np.int64)
-    case_rows = [(case.options, case.exceeded, index) for index, _, case in cases]
+    bases = []
+    case_rows = []
+    for index, leg in enumerate(legs):
+        if leg.case:
+            bases.append(sorted_index[leg.base])
+            case_rows.append((leg.case.options, leg.case.exceeded, index))
 
     replacements = {
         node * PAIR + name_number: replacement

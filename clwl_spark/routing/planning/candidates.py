@@ -177,21 +177,14 @@ def build_candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:
         of_qmgr.drop(c.FIRST_OPEN), [*VIEW_KEY, c.DEST_QMGR]
     )
     instance_cluster = F.coalesce(c.INSTANCE_CLUSTER, c.CLUSTER)
-    return (
-        joined.select(
-            "*",
-            F.col(c.CLUSTER).alias(c.CHANNEL_CLUSTER),
-            F.array_contains(CLUSTERS, instance_cluster).alias(c.INSTANCE_SHARED),
-            F.array_contains(CLUSTERS, F.col(c.CLUSTER)).alias(c.CHANNEL_SHARED),
-            F.coalesce(ALIAS_RANK, c.CLWLRANK).alias(c.CHANNEL_RANK),
-            F.coalesce(ALIAS_PRTY, c.CLWLPRTY).alias(c.CHANNEL_PRTY),
-        )
-        .withColumns(
-            {
-                c.INSTANCE_CLUSTER: instance_cluster,
-                c.PUT_REASON: F.lit(None).cast("int"),
-                c.FAILED_OBJECT: F.lit(None).cast("string"),
-            }
-        )
-        .select(*_CANDIDATE_COLUMNS)
-    )
+    added = {
+        c.CHANNEL_CLUSTER: F.col(c.CLUSTER),
+        c.INSTANCE_SHARED: F.array_contains(CLUSTERS, instance_cluster),
+        c.CHANNEL_SHARED: F.array_contains(CLUSTERS, F.col(c.CLUSTER)),
+        c.CHANNEL_RANK: F.coalesce(ALIAS_RANK, c.CLWLRANK),
+        c.CHANNEL_PRTY: F.coalesce(ALIAS_PRTY, c.CLWLPRTY),
+        c.INSTANCE_CLUSTER: instance_cluster,
+        c.PUT_REASON: _null("int"),
+        c.FAILED_OBJECT: _null("string"),
+    }
+    return joined.withColumns(added).select(*_CANDIDATE_COLUMNS)

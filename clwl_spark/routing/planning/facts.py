@@ -9,7 +9,7 @@ Source: SEMANTICS 1 (S2, S3), 5 (CLWLMRUC, resets), 7 (transmission queues), P1.
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -29,6 +29,7 @@ from clwl_spark.mq.vocabulary import (
     Usage,
 )
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
     TOPOLOGY_DEFAULTS,
@@ -155,6 +156,7 @@ _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
 _IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) | (
     pc.field(c.OBSERVER) == pc.field(c.QMGR)
 )
+_Table: TypeAlias = ds.Dataset | DataFrame
 Rows = list[dict[str, Any]]
 Columns = dict[str, NDArray[np.object_]]
 BySender = dict[tuple[str, str], Rows]
@@ -164,22 +166,17 @@ _Condition = Callable[[Callable[[str], Any]], Any]
 
 
 def build_facts_from_frames(
-    plans: DataFrame,
-    candidates: DataFrame,
-    topology: TopologyFrames,
-    *,
-    resets: Mapping[str, Sequence[str]] | None = None,
-    by_factor: bool = False,
+    plans: DataFrame, candidates: DataFrame, topology: TopologyFrames, *, by_factor: bool = False
 ) -> DataFrame:
     """Call `build_facts` for plans in DataFrames. Candidates are read once per group of senders."""
     tables = {name: getattr(topology, name) for name in SENDER_TABLES}
     survivors = candidates.where(F.col(c.ELIMINATED_BY).isNull()).select(*CANDIDATE_COLUMNS)
-    documents = []
+
+    documents = [DOCUMENTS.empty_table()]
     for group in sender_groups(to_arrow(plans.select(c.QMGR, *PLAN_COLUMNS))):
         routes = to_arrow(where_in(survivors, c.PLAN_ID, group[c.PLAN_ID].to_pylist()))
-        documents.append(build_facts(group, routes, tables, resets=resets, by_factor=by_factor))
-    rows = pa.concat_tables(documents) if documents else DOCUMENTS.empty_table()
-    return frame_from_arrow(plans.sparkSession, rows)
+        documents.append(build_facts(group, routes, tables, by_factor=by_factor))
+    return frame_from_arrow(plans.sparkSession, pa.concat_tables(documents).combine_chunks())
 
 
 def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
@@ -205,7 +202,7 @@ def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
 def build_facts(  # noqa: PLR0913  (most are optional keywords)
     plans: pa.Table,
     candidates: pa.Table,
-    topology: Mapping[str, ds.Dataset | DataFrame],
+    topology: Mapping[str, _Table],
     *,
     chosen: pa.Table | None = None,
     resets: Mapping[str, Sequence[str]] | None = None,
@@ -268,7 +265,7 @@ def _distinct_channels(*used: pa.Table) -> pa.Table:
 
 
 def _sender_rows(
-    plans: pa.Table, used: pa.Table | None, topology: Mapping[str, ds.Dataset | DataFrame]
+    plans: pa.Table, used: pa.Table | None, topology: Mapping[str, _Table]
 ) -> dict[str, Rows]:
     """Return each queue manager's CLWLMRUC and transmission queue settings, a row per snapshot."""
     senders = plans.group_by(_SENDER).aggregate([])
@@ -285,7 +282,7 @@ def _sender_rows(
     current = _current_xmitqs(used, tables["channel_status"], with_own_xmitqs)
 
     by_qmgr: dict[str, Rows] = defaultdict(list)
-    for sender in zip(senders[c.SNAPSHOT_ID].to_pylist(), senders[c.QMGR].to_pylist(), strict=True):
+    for sender in column_tuples(senders, *_SENDER):
         snapshot_id, qmgr = sender
         by_qmgr[qmgr].append(
             {
@@ -299,7 +296,7 @@ def _sender_rows(
     return by_qmgr
 
 
-def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.Dataset | DataFrame:
+def _narrow_to_senders(table: _Table, senders: pa.Table) -> _Table:
     """Cheaply filter a configuration table, keeping at least the rows of some queue managers."""
     snapshots = pc.unique(senders[c.SNAPSHOT_ID])
     table = _dataset_if_at_hand(table)
@@ -310,7 +307,7 @@ def _narrow_to_senders(table: ds.Dataset | DataFrame, senders: pa.Table) -> ds.D
     return table.filter(pc.field(c.SNAPSHOT_ID).isin(snapshots))
 
 
-def _dataset_if_at_hand(table: ds.Dataset | DataFrame) -> ds.Dataset | DataFrame:
+def _dataset_if_at_hand(table: _Table) -> _Table:
     """Convert a DataFrame to a dataset if that needs no query."""
     rows = rows_at_hand(table) if isinstance(table, DataFrame) else None
     return table if rows is None else ds.dataset(rows)
@@ -321,9 +318,7 @@ def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
     return ds.dataset(to_arrow(table.select(*columns)))
 
 
-def _qmgr_rows(
-    senders: pa.Table, table: ds.Dataset | DataFrame
-) -> dict[tuple[str, str], dict[str, Any]]:
+def _qmgr_rows(senders: pa.Table, table: _Table) -> dict[tuple[str, str], dict[str, Any]]:
     """Return each sender's QMGR attributes, preferring its own DISPLAY to its definition (S2)."""
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
     if isinstance(table, DataFrame):
@@ -342,7 +337,7 @@ def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
     return {name: defaults[name] if row.get(name) is None else row[name] for name in _ATTRIBUTES}
 
 
-def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySender:
+def _clchname_queues(senders: pa.Table, table: _Table) -> BySender:
     """Find the senders' transmission queues with a CLCHNAME, by the lowest cluster's row (P3)."""
     names = [*_SENDER, c.QUEUE]
     columns = [*names, c.CLUSTER, c.OBSERVER, c.QTYPE, c.USAGE, c.CLCHNAME]
@@ -353,12 +348,8 @@ def _clchname_queues(senders: pa.Table, table: ds.Dataset | DataFrame) -> BySend
     # First find the queues with a pattern in any row, then read all rows of those queues.
     defined = table.filter(_IS_OWNERS_VIEW)
     has_pattern = (pc.field(c.USAGE) == Usage.XMITQ.value) & (pc.field(c.CLCHNAME) != "")
-    keys = (
-        _semi_join(defined.filter(has_pattern), senders)
-        .to_table(names)
-        .group_by(names)
-        .aggregate([])
-    )
+    found = _semi_join(defined.filter(has_pattern), senders).to_table(names)
+    keys = found.group_by(names).aggregate([])
     rows = _semi_join(defined, keys).to_table(columns).to_pylist()
     by_sender: BySender = defaultdict(list)
     for row, *_ in _rows_by_queue(rows).values():
@@ -382,7 +373,7 @@ def _rows_by_queue(rows: Rows) -> dict[tuple[str, str, str], Rows]:
 
 
 def disabled_queues(
-    senders: pa.Table, topology: Mapping[str, ds.Dataset | DataFrame]
+    senders: pa.Table, topology: Mapping[str, _Table]
 ) -> dict[tuple[str, str], list[str]]:
     """List the put-disabled QLOCALs of each (snapshot_id, qmgr) in `senders`."""
     if not senders.num_rows:
@@ -409,7 +400,7 @@ def _is_disabled_local_queue(row: Mapping[str, Any]) -> bool:
 
 
 def _read_own_queues(
-    queues: ds.Dataset | DataFrame, senders: pa.Table, more: Sequence[str], matches: _Condition
+    queues: _Table, senders: pa.Table, more: Sequence[str], matches: _Condition
 ) -> Rows:
     """Collect the senders' own rows of `queues` that match, with their keys and `more` columns."""
     snapshots = pc.unique(senders[c.SNAPSHOT_ID]).to_pylist()
@@ -430,7 +421,7 @@ def _read_own_queues(
 
 
 def _current_xmitqs(
-    used: pa.Table | None, table: ds.Dataset | DataFrame, with_own_xmitqs: Collection[str]
+    used: pa.Table | None, table: _Table, with_own_xmitqs: Collection[str]
 ) -> dict[tuple[str, ...], Columns]:
     """Find the transmission queue that each CLUSSDR uses now, unless it is the default one.
 
@@ -450,21 +441,19 @@ def _current_xmitqs(
             is_special |= col(c.QMGR).isin(list(with_own_xmitqs))
         return (col(c.XMITQ) != "") & is_special
 
-    def is_used(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        is_sender = col(c.CHLTYPE) == ChannelType.CLUSSDR.value
-        if partners is None:
-            return is_sender
-        return is_sender & col(c.REMOTE_QMGR).isin(partners)
+    def is_wanted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+        wanted = may_differ_from_default(col) & (col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
+        return wanted if partners is None else wanted & col(c.REMOTE_QMGR).isin(partners)
 
     columns = [*_SENDER, *CURRENT_COLUMNS]
     if isinstance(table, DataFrame):
-        statuses = table.where(may_differ_from_default(F.col) & is_used(F.col))
-        table = _collect_dataset(statuses, columns)
+        table = _collect_dataset(table.where(is_wanted(F.col)), columns)
     else:
         # Usually no channel has another queue, and counting reads one column instead of six.
         if not with_own_xmitqs and not table.filter(may_differ_from_default(pc.field)).count_rows():
             return {}
-        table = table.filter(may_differ_from_default(pc.field) & is_used(pc.field))
+        table = table.filter(is_wanted(pc.field))
+
     if used is not None:
         table = _semi_join(table, used)
     return _columns_by_key(table.to_table(columns), _SENDER, CURRENT_COLUMNS)
@@ -489,7 +478,7 @@ def _columns_by_key(
     indexes = groups["row_list"].combine_chunks()
     # Each column is put in the order of the groups once, so that a group is just a slice of it.
     columns = {name: _take_objects(rows[name], indexes.values) for name in names}
-    keys = zip(*(groups[name].to_pylist() for name in by), strict=True)
+    keys = column_tuples(groups, *by)
     ranges = pairwise(indexes.offsets.to_pylist())
     return {
         key: {name: column[start:end] for name, column in columns.items()}

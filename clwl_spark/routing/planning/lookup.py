@@ -4,7 +4,7 @@ Source: SEMANTICS 2, 3, 9, P36.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import pyarrow.compute as pc
@@ -86,6 +86,13 @@ class LookupResult:
     candidates: DataFrame
     opened: DataFrame
 
+    def union(self, other: "LookupResult") -> "LookupResult":
+        return LookupResult(
+            self.resolved.unionByName(other.resolved),
+            self.candidates.unionByName(other.candidates),
+            self.opened.union(other.opened),
+        )
+
 
 def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult:
     """Resolve the names of puts to queues, and list their candidate routes."""
@@ -134,11 +141,8 @@ def _with_topic_aliases(
         .join(queues.select(c.PLAN_ID, c.RESOLUTION_PATH), c.PLAN_ID)
         .join(requests.select(c.PLAN_ID, F.col(c.OBJECT_NAME).alias(c.TOPICSTR)), c.PLAN_ID)
     )
-    return LookupResult(
-        context.materialize(others.unionByName(resolved)),
-        puts.candidates.unionByName(topics.candidates),
-        puts.opened.union(topics.opened),
-    )
+    both = replace(puts, resolved=others).union(replace(topics, resolved=resolved))
+    return replace(both, resolved=context.materialize(both.resolved))
 
 
 def _list_instances(queues: DataFrame, context: LookupContext) -> DataFrame:

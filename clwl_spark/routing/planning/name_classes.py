@@ -265,33 +265,24 @@ class NameClasses:
     @classmethod
     def read(cls, source: TableSource, snapshots: Collection[str], prefixes: Sequence[str]) -> Self:
         """Read the names that some snapshots mention. `prefixes` are those of dynamic queues."""
+        tables = {table: mentioned_names(source, snapshots, table) for table in NAMING_COLUMNS}
 
-        def distinct(table: Table) -> list[tuple[str, ...]]:
-            return column_tuples(
-                mentioned_names(source, snapshots, table.name), *NAMING_COLUMNS[table.name]
-            )
-
-        managers = distinct(QUEUE_MANAGERS)
-        queues = distinct(QUEUES)
-        topics = distinct(TOPICS)
-        subscriptions = distinct(SUBSCRIPTIONS)
-        channels = distinct(CLUSTER_CHANNELS)
-        profiles = [profile for (profile,) in distinct(AUTHORITIES)]
+        def values(column: str, *of: Table) -> list[str]:
+            return [value for table in of for value in tables[table.name][column].to_pylist()]
 
         qmgrs = frozenset(
-            row[0] for row in (*managers, *queues, *topics, *subscriptions, *channels)
+            values(c.QMGR, QUEUE_MANAGERS, QUEUES, TOPICS, SUBSCRIPTIONS, CLUSTER_CHANNELS)
         )
-        listed = {"", *qmgrs, *profiles}
-        listed.update(group for _, group in managers)
-        listed.update(queue for _, queue in queues)
-        listed.update(queue for (queue,) in distinct(QUEUE_STATUS))
+        profiles = values(c.PROFILE, AUTHORITIES)
+        groups = values(c.QSGNAME, QUEUE_MANAGERS)
+        listed = {"", *qmgrs, *profiles, *groups, *values(c.QUEUE, QUEUES, QUEUE_STATUS)}
 
-        char_patterns = {text for _, text, schema in subscriptions if schema == WildcardSchema.CHAR}
-        level_patterns = {
-            text for _, text, schema in subscriptions if schema != WildcardSchema.CHAR
-        }
+        subscriptions = column_tuples(tables[SUBSCRIPTIONS.name], c.TOPICSTR, c.WSCHEMA)
+
+        char_patterns = {text for text, schema in subscriptions if schema == WildcardSchema.CHAR}
+        level_patterns = {text for text, schema in subscriptions if schema != WildcardSchema.CHAR}
         # The tree cannot match single characters, so it gets only those patterns' literal parts.
-        topic_strings = {text for _, text in topics}
+        topic_strings = set(values(c.TOPICSTR, TOPICS))
         topic_strings.update(map(_literal_parent, char_patterns))
         topic_strings.update(text for text in char_patterns if not _is_generic(text))
         return cls(
@@ -370,9 +361,8 @@ def mentioned_names(source: TableSource, snapshots: Collection[str], table: str)
     """Return the distinct NAMING_COLUMNS of a table in some snapshots, with blanks for nulls."""
     names = NAMING_COLUMNS[table]
     rows = source.in_memory(table, c.SNAPSHOT_ID, sorted(snapshots), names=names)
-    return (
-        pa.table({name: rows[name].fill_null("") for name in names}).group_by(names).aggregate([])
-    )
+    filled = pa.table({name: rows[name].fill_null("") for name in names})
+    return filled.group_by(names).aggregate([])
 
 
 def _matching_patterns(char_patterns: Iterable[str], topic: str) -> frozenset[str]:

@@ -6,7 +6,6 @@ on those in Python.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -85,11 +84,9 @@ _ARROW_SCHEMA: Final = pa.schema(
     [
         *_string_fields(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR, c.KIND),
         (c.REASON, pa.int32()),
-        (c.RESOLVED_OBJECT, pa.string()),
-        (c.RESOLVED_QMGR, pa.string()),
+        *_string_fields(c.RESOLVED_OBJECT, c.RESOLVED_QMGR),
         (c.RESOLUTION_PATH, pa.list_(pa.string())),
-        (c.BIND_DEFAULT, pa.string()),
-        *_string_fields(c.XMITQ, c.FAILED_STEP, c.FAILED_OBJECT),
+        *_string_fields(c.BIND_DEFAULT, c.XMITQ, c.FAILED_STEP, c.FAILED_OBJECT),
     ]
 )
 _GATHERED: Final = from_arrow_schema(
@@ -126,6 +123,7 @@ def resolve_names(
     if materialize is not inline:  # Reading a few rows twice is cheaper than a job.
         definitions = materialize(definitions)
     names = materialize(_reachable_names(requests, definitions, senders))
+    reachable = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
 
     # Gather one row per sender, with lists of its requests and of all that they can refer to.
     gathered = (
@@ -134,7 +132,7 @@ def resolve_names(
         .join(sender_settings(senders, topology), list(VIEW_KEY))
     )
     for name, rows, columns in (
-        ("definitions", _definitions_with_names(definitions, names), (NAME, *DEFINITION)),
+        ("definitions", reachable, (NAME, *DEFINITION)),
         ("seen_queues", visible_queues(senders, topology, names), (NAME, c.DEFBIND)),
         ("seen_qmgrs", visible_qmgrs(senders, topology, names), (NAME,)),
     ):
@@ -278,12 +276,6 @@ def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataF
     return opened.union(targets).union(default_xmitqs).where(F.col(NAME) != "").distinct()
 
 
-def _definitions_with_names(definitions: DataFrame, names: DataFrame) -> DataFrame:
-    """Keep the queue definitions whose queue manager and name are in the DataFrame `names`."""
-    matching = definitions.join(names, [*VIEW_KEY, NAME], "left_semi")
-    return matching.select(*VIEW_KEY, NAME, *DEFINITION)
-
-
 def _resolve_batches(
     prefixes: Sequence[str], batches: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
@@ -291,29 +283,6 @@ def _resolve_batches(
     for batch in batches:
         rows = [row for sender in batch.to_pylist() for row in _resolve_sender(sender, prefixes)]
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))
-
-
-def build_qmgr_view(
-    sender: Row, definitions: Iterable[Row], queues: Iterable[Row], qmgrs: Iterable[Row]
-) -> QmgrView:
-    """Collect the local definitions and cluster names that one queue manager resolves against.
-
-    The arguments are its rows of `sender_settings`, `local_queue_definitions`, `visible_queues` and
-    `visible_qmgrs`.
-    """
-    return QmgrView(
-        qmgr=sender[VIEWER],
-        definitions={row[NAME]: _queue_definition(row) for row in definitions},
-        seen_queues={queue[NAME]: queue[c.DEFBIND] for queue in queues},
-        seen_qmgrs=frozenset(qmgr[NAME] for qmgr in qmgrs),
-        defxmitq=sender[c.DEFXMITQ],
-        queues_complete=bool(sender.get(c.QUEUES_COMPLETE)),
-        qsgname=sender.get(c.QSGNAME) or "",
-        members=frozenset(sender.get(_MEMBERS) or ()),
-        sqqmname=sender.get(c.SQQMNAME) or SharedQueueManagerName.USE,
-        igq=bool(sender.get(c.IGQ)),
-        topics=frozenset(sender.get(_TOPICS) or ()),
-    )
 
 
 def _queue_definition(row: Row) -> QueueDefinition:
@@ -325,13 +294,20 @@ def _queue_definition(row: Row) -> QueueDefinition:
 
 def _resolve_sender(sender: Row, prefixes: Sequence[str]) -> Iterator[tuple[Any, ...]]:
     """Resolve the names that one queue manager opens, and yield a row of _ARROW_SCHEMA for each."""
-    view = build_qmgr_view(
-        sender,
-        definitions=sender["definitions"] or (),
-        queues=sender["seen_queues"] or (),
-        qmgrs=sender["seen_qmgrs"] or (),
+    view = QmgrView(
+        qmgr=sender[VIEWER],
+        definitions={row[NAME]: _queue_definition(row) for row in sender["definitions"] or ()},
+        seen_queues={queue[NAME]: queue[c.DEFBIND] for queue in sender["seen_queues"] or ()},
+        seen_qmgrs=frozenset(qmgr[NAME] for qmgr in sender["seen_qmgrs"] or ()),
+        defxmitq=sender[c.DEFXMITQ],
+        queues_complete=bool(sender[c.QUEUES_COMPLETE]),
+        qsgname=sender[c.QSGNAME] or "",
+        members=frozenset(sender[_MEMBERS] or ()),
+        sqqmname=sender[c.SQQMNAME] or SharedQueueManagerName.USE,
+        igq=bool(sender[c.IGQ]),
+        topics=frozenset(sender[_TOPICS] or ()),
+        dynamic_prefixes=prefixes,
     )
-    view = replace(view, dynamic_prefixes=prefixes)
     for request in sender["asked"]:
         resolution = resolve_name(view, request[c.OBJECT_NAME], request[c.OBJECT_QMGR])
         yield (

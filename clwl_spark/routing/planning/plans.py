@@ -35,7 +35,7 @@ from clwl_spark.routing.planning.failing_routes import (
     set_where,
     with_failed_copies,
 )
-from clwl_spark.routing.planning.lookup import LOOKUPS, LookupContext
+from clwl_spark.routing.planning.lookup import LOOKUPS, LookupContext, LookupResult
 from clwl_spark.rules import apply_rules
 from clwl_spark.rules.exit import with_exit_columns
 from clwl_spark.rules.marking import CHOICE_KEY, Rule, choice_reason, in_play
@@ -81,20 +81,16 @@ def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFra
     """
     rows = copy_for_variants(candidates.drop(c.ELIMINATED_BY), variants)
     for edit in edits:
-        rows = _apply_edit(rows, edit)
+        new_columns = [name for name in edit.columns if name.startswith(NEW)]
+        key = [name for name in edit.columns if name not in new_columns]
+        new_values = {name.removeprefix(NEW): F.col(name) for name in new_columns}
+        if c.STATUS in new_values:
+            status = new_values[c.STATUS]
+            new_values[c.STATUS_TIER] = F.when(status.isNotNull(), status_tier(status))
+
+        patched = {name: F.coalesce(value, name) for name, value in new_values.items()}
+        rows = rows.join(edit, key, "left").withColumns(patched).drop(*new_columns)
     return rows
-
-
-def _apply_edit(rows: DataFrame, edit: DataFrame) -> DataFrame:
-    """Apply one of the edits of `patch_candidates`."""
-    new_columns = [name for name in edit.columns if name.startswith(NEW)]
-    key = [name for name in edit.columns if name not in new_columns]
-    new_values = {name.removeprefix(NEW): F.col(name) for name in new_columns}
-    if c.STATUS in new_values:
-        status = new_values[c.STATUS]
-        new_values[c.STATUS_TIER] = F.when(status.isNotNull(), status_tier(status))
-    patched = {name: F.coalesce(value, name) for name, value in new_values.items()}
-    return rows.join(edit, key, "left").withColumns(patched).drop(*new_columns)
 
 
 _CHOOSING: Final = (PlanKind.QUEUE.value, PlanKind.QMGR.value, PlanKind.TOPIC.value)
@@ -215,6 +211,7 @@ class Planner:
         context = self._context_for(requests)
         puts = requests.withColumnRenamed(c.QMGR, VIEWER)
         present_types = [object_type for object_type in LOOKUPS if object_type in object_types]
+
         results = []
         for object_type in present_types:
             own_puts = puts
@@ -222,12 +219,11 @@ class Planner:
                 own_puts = puts.where(F.col(c.OBJECT_TYPE) == object_type.value)
             results.append(LOOKUPS[object_type](own_puts, context))
 
-        resolved = reduce(DataFrame.unionByName, (result.resolved for result in results))
-        opened = reduce(DataFrame.union, (result.opened for result in results)).distinct()
-        plans = _with_first_open(requests.join(resolved, c.PLAN_ID), opened)
-
-        candidates = reduce(DataFrame.unionByName, (result.candidates for result in results))
-        candidates = self.materialize(candidates)
+        found = reduce(LookupResult.union, results)
+        opened = found.opened.distinct().withColumn(c.FIRST_OPEN, F.lit(True))
+        plans = requests.join(found.resolved, c.PLAN_ID).join(opened, c.PLAN_ID, "left")
+        plans = plans.fillna({c.FIRST_OPEN: False})
+        candidates = self.materialize(found.candidates)
         if has_row(self.topology.queues, is_put_disabled_xmitq):
             marked = fail_on_disabled_xmitqs(candidates, requests, context.senders, self.topology)
             candidates = self.materialize(marked)
@@ -236,7 +232,7 @@ class Planner:
     def _context_for(self, requests: DataFrame) -> LookupContext:
         """Describe the senders of some requests, and gather the settings for looking them up."""
         semantics = self.rule_set.semantics
-        keys = _sender_keys(requests)
+        keys = select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
         senders = describe_viewers(keys, self.topology)
         senders = with_first_opens(senders, self.topology, keys)
         return LookupContext(
@@ -246,17 +242,6 @@ class Planner:
             materialize=self.materialize,
             dynamic_prefixes=semantics.dynamic_prefixes,
         )
-
-
-def _sender_keys(requests: DataFrame) -> DataFrame:
-    """Return the distinct snapshots and sending queue managers (`viewer`) of some puts."""
-    return select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
-
-
-def _with_first_open(plans: DataFrame, opened: DataFrame) -> DataFrame:
-    """Add the column `first_open` to puts: whether MQOPEN must ask a full repository."""
-    flagged = opened.withColumn(c.FIRST_OPEN, F.lit(True))
-    return plans.join(flagged, c.PLAN_ID, "left").fillna({c.FIRST_OPEN: False})
 
 
 def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorithm) -> DataFrame:

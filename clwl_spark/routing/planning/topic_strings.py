@@ -21,6 +21,7 @@ STEM: Final = "stem"
 BLOCKED_LEVELS: Final = "blocked_levels"
 _CHARACTERS: Final = {"*": ".*", "?": "."}
 """Wildcards of WSCHEMA(CHAR) as regular expressions."""
+_WILDCARDS: Final = frozenset("+#")
 
 
 def topic_matches(pattern: str, wschema: str, topic: str, blocked_levels: int = 0) -> bool:
@@ -34,9 +35,9 @@ def topic_matches(pattern: str, wschema: str, topic: str, blocked_levels: int = 
     """
     levels = pattern.split("/")
     if wschema == WildcardSchema.CHAR.value:
-        is_blocked = any("*" in level or "?" in level for level in levels[:blocked_levels])
+        is_blocked = not _CHARACTERS.keys().isdisjoint("".join(levels[:blocked_levels]))
         return not is_blocked and _compile_char_pattern(pattern).fullmatch(topic) is not None
-    is_blocked = any(level in ("+", "#") for level in levels[:blocked_levels])
+    is_blocked = not _WILDCARDS.isdisjoint(levels[:blocked_levels])
     return not is_blocked and _levels_match(levels, topic.split("/"))
 
 
@@ -112,7 +113,6 @@ def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
 
 
 MAX_TOPIC_LENGTH: Final = 10_240
-_WILDCARDS: Final = ("+", "#")
 
 
 def check_topic_string(text: str) -> None:
@@ -175,7 +175,10 @@ def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
     Source: Hughson's deck, "Pub/Sub Cluster Architecture 2"; SEMANTICS P19.
     """
     if wschema == WildcardSchema.CHAR.value:
-        return topic_matches(pattern, wschema, topic) or _can_match_prefix(pattern, f"{topic}/")
+        positions = first_positions(pattern)
+        for character in f"{topic}/":
+            positions = positions_after(pattern, positions, character)
+        return bool(positions) or topic_matches(pattern, wschema, topic)
     parts = pattern.split("/")
     levels = topic.split("/")
     for part, level in zip(parts, levels, strict=False):
@@ -184,14 +187,6 @@ def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
         if part not in ("+", level):
             return False
     return len(parts) >= len(levels)
-
-
-def _can_match_prefix(pattern: str, start: str) -> bool:
-    """Return whether a WSCHEMA(CHAR) pattern matches any string that begins with `start`."""
-    positions = first_positions(pattern)
-    for character in start:
-        positions = positions_after(pattern, positions, character)
-    return bool(positions)
 
 
 def first_positions(pattern: str) -> frozenset[int]:

@@ -212,18 +212,13 @@ def subscribed_qmgrs(
     by_proxy = (
         join_subscriptions(publications, proxies, VIEW_KEY).select(c.PLAN_ID, c.QMGR).distinct()
     )
-    if _has_no_subscriptions(topology, SubType.USER):
+    if not may_have_row(topology.subscriptions, pc.field(c.SUBTYPE) == SubType.USER.value):
         return by_proxy
-    if _has_no_subscriptions(topology, SubType.PROXY):
+    if not may_have_row(topology.subscriptions, pc.field(c.SUBTYPE) == SubType.PROXY.value):
         return _qmgrs_with_subscribers(reached, topology, materialize)
     publishers_with_proxies = proxies.select(*VIEW_KEY).distinct()
     without_proxies = reached.join(publishers_with_proxies, list(VIEW_KEY), "left_anti")
     return by_proxy.union(_qmgrs_with_subscribers(without_proxies, topology, materialize))
-
-
-def _has_no_subscriptions(topology: TopologyFrames, kind: SubType) -> bool:
-    """Return whether it is known without a query that there are no subscriptions of a type."""
-    return not may_have_row(topology.subscriptions, pc.field(c.SUBTYPE) == kind.value)
 
 
 def receiving_subscriptions(

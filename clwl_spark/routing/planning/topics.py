@@ -119,10 +119,11 @@ def matching_topics(requests: DataFrame, senders: DataFrame, topology: TopologyF
 
     matches = matches.withColumn(IS_SHARED, in_clusters(c.CLUSTER)).drop(CLUSTERS)
     of_plan = Window.partitionBy(c.PLAN_ID)
+    is_forced = F.col(c.PROXYSUB) == ProxySub.FORCE.value
     return matches.select(
         "*",
         F.bool_or(F.col(IS_SHARED) & _is_topic_host()).over(of_plan).alias("is_host_routed"),
-        F.bool_or(F.col(IS_SHARED) & _forces_proxy_subscription()).over(of_plan).alias("forced"),
+        F.bool_or(F.col(IS_SHARED) & is_forced).over(of_plan).alias("forced"),
     )
 
 
@@ -306,8 +307,3 @@ def _copy_receivers(
 def _is_topic_host() -> Column:
     """True for the rows of cluster topics with CLROUTE(TOPICHOST)."""
     return F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
-
-
-def _forces_proxy_subscription() -> Column:
-    """True for the rows of topics with PROXYSUB(FORCE)."""
-    return F.col(c.PROXYSUB) == ProxySub.FORCE.value

@@ -585,9 +585,7 @@ def _attributes_by_snapshot(document: Mapping[str, Any]) -> dict[str, Row]:
 
 def _disabled_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, frozenset[str]]:
     """Return a sender's put-disabled local queues in each snapshot."""
-    return {
-        snapshot_id: frozenset(row.get(DISABLED) or ()) for snapshot_id, row in attributes.items()
-    }
+    return {name: frozenset(row.get(DISABLED) or ()) for name, row in attributes.items()}
 
 
 def _queues_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, TransmissionQueues]:

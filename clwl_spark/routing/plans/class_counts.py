@@ -82,9 +82,8 @@ def merged_by_class(
 
     merged: dict[Put, float] = {}
     for put, count in traffic.items():
-        common = class_of.get(_target(put))
         key = put
-        if common is not None:
+        if common := class_of.get(_target(put)):
             key = replace(put, object_name=common.object_name, object_qmgr=common.object_qmgr)
         merged[key] = merged.get(key, 0) + count
     return merged

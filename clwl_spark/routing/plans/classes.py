@@ -37,6 +37,7 @@ from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.transport.blocks import CLASS_ID, NAMES, REQUESTED, ROW
+from clwl_spark.rows import only_keys
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import persisted
@@ -189,7 +190,7 @@ def _classify_rows(
     rows_of_role = distinct[f"{ROW}_list"].combine_chunks().take(request_index)
     repeated = puts.take(rows_of_role.flatten())
     role_of_row = rows_of_role.value_parent_indices()
-    columns = {name: repeated[name] for name in repeated.column_names}
+    columns = _columns_of(repeated)
     for name, column in zip((*NAMES, _PLACEHOLDER, _ROLE), role_columns, strict=True):
         columns[name] = column.take(role_of_row)
     return pa.table(columns)
@@ -228,13 +229,17 @@ def _keep_members_or_classes(classes: NameClasses, classified: pa.Table) -> Dist
     return DistinctPuts(_merge_equal_puts(kept), classes if large else None)
 
 
+def _columns_of(rows: pa.Table) -> dict[str, Any]:
+    return dict(zip(rows.column_names, rows.columns, strict=True))
+
+
 def _merge_equal_puts(rows: pa.Table) -> pa.Table:
     """Merge the rows that differ only in their `_AGGREGATES`."""
     columns = rows.column_names
     if LONGEST in columns:  # Each name of a class has a range of its own.
         _, magnitude = np.frexp(rows[LONGEST].to_numpy() + 1.0)
         rows = rows.append_column(_MAGNITUDE, pa.array(magnitude))
-    aggregates = {name: how for name, how in _AGGREGATES.items() if name in columns}
+    aggregates = only_keys(_AGGREGATES, columns)
     keys = [name for name in rows.column_names if name not in aggregates]
     merged = rows.group_by(keys, use_threads=False).aggregate(list(aggregates.items()))
     return merged.rename_columns([*keys, *aggregates]).select(columns)
@@ -357,7 +362,7 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
     All three tables have the same length. The last two have the NAMES of the first put, in its
     plan and in its message. `rows` needs the whole request, with PLANNED_IN for its snapshot.
     """
-    columns = {name: rows[name] for name in rows.column_names}
+    columns = _columns_of(rows)
     has_new_request = pa.repeat(False, rows.num_rows)
     for name, targets in RENAMED.items():
         placeholder = placeholders[name].cast(pa.string())
@@ -365,9 +370,7 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
         differs = pc.not_equal(placeholder, real_name)
         if not pc.any(differs).as_py():
             continue
-        for target in targets:
-            if target not in columns:
-                continue
+        for target in columns.keys() & targets:
             values = columns[target].cast(pa.string())
             is_replaced = pc.and_(pc.equal(values, placeholder), differs).fill_null(False)
             columns[target] = pc.if_else(is_replaced, real_name, values).cast(rows[target].type)
@@ -491,7 +494,7 @@ def copy_for_members(rows: pa.Table, plans: pa.Table, members: pa.Table) -> pa.T
     copies = rows.take(pairs[ROW])
     classes = plans.select(NAMES).take(pc.index_in(pairs[CLASS_ID], plans[c.PLAN_ID]))
 
-    columns = {name: copies[name] for name in rows.column_names}
+    columns = _columns_of(copies)
     for name in columns.keys() & {c.PLAN_ID, *NAMES}:
         columns[name] = real[name]
     for name in columns.keys() & _MAY_BE_PLACEHOLDER:

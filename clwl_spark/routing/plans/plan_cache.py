@@ -27,7 +27,7 @@ from clwl_spark.routing.planning.facts import (
 )
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions
+from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions, with_values
 from clwl_spark.routing.plans.plan_timelines import (
     PlanChange,
     PlanTimelines,
@@ -37,7 +37,7 @@ from clwl_spark.routing.state import encode_availability
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
 from clwl_spark.snapshots.sharing_groups import SharingGroups
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource, column_tuples
 from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, interpreting
 from clwl_spark.spark.embedded import queries_released
@@ -77,11 +77,6 @@ class PlanScope:
     timelines: PlanTimelines | None = None
     has_history: bool = True
     available: Mapping[str, Any] | None = None
-
-    @property
-    def heads(self) -> Mapping[str, str]:
-        """The head of each snapshot that changes only channel status."""
-        return {} if self.timelines is None else self.timelines.heads
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,9 +145,21 @@ def _read_plans_and_steps(
             replacements = read_plans(c.PLAN_ID, unread_ids)
             plans = pa.concat_tables([plans, replacements], promote_options="permissive")
 
-    steps, incomplete_ids = _split_off_incomplete(steps, plans[c.PLAN_ID].to_pylist())
+    # A replacement is missing if snapshots were added after planning. Its plan then counts as
+    # missing too, so that it is planned again.
+    stored_ids = set(plans[c.PLAN_ID].to_pylist())
+    incomplete_ids = {step.plan_id for step in steps if step.to not in stored_ids}
+    steps = [step for step in steps if step.plan_id not in incomplete_ids]
+    wanted_ids = scope.plan_ids | {step.to for step in steps} if scope.plan_ids else stored_ids
+    kept_ids = pa.array(wanted_ids - incomplete_ids, pa.int64())
+    plans = plans.filter(pc.is_in(plans[c.PLAN_ID], kept_ids))
+
+    # Each plan is filed under its timeline's head.
     plans = plans.append_column(PLANNED_IN, plans[c.SNAPSHOT_ID])
-    return _select_plans(plans, scope, steps, incomplete_ids), steps
+    if scope.timelines and (heads := scope.timelines.heads):
+        names = [heads.get(name, name) for name in plans[c.SNAPSHOT_ID].to_pylist()]
+        plans = with_values(plans, c.SNAPSHOT_ID, names)
+    return plans, steps
 
 
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanChange]:
@@ -160,44 +167,11 @@ def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[
     if scope.timelines is None or not scope.timelines.by_head:
         return []
     requests = {
-        row[c.PLAN_ID]: Request(*(row[name] for name in REQUEST))
-        for row in plans.select([c.PLAN_ID, *REQUEST]).to_pylist()
-        if row[c.SNAPSHOT_ID] in scope.timelines.by_head
-        and (not scope.plan_ids or row[c.PLAN_ID] in scope.plan_ids)
+        plan_id: Request(snapshot_id, *put)
+        for plan_id, snapshot_id, *put in column_tuples(plans, c.PLAN_ID, *REQUEST)
+        if snapshot_id in scope.timelines.by_head
     }
     return scope.timelines.steps(requests, candidate_channels(source, requests))
-
-
-def _split_off_incomplete(
-    steps: Sequence[PlanChange], stored_ids: Iterable[int]
-) -> tuple[list[PlanChange], frozenset[int]]:
-    """Return the steps of the plans whose replacements are all stored, and the others' IDs.
-
-    A replacement is missing if snapshots were added after planning. Its plan then counts as missing
-    too, so that it is planned again.
-    """
-    stored = frozenset(stored_ids)
-    incomplete_ids = frozenset(step.plan_id for step in steps if step.to not in stored)
-    complete_steps = [step for step in steps if step.plan_id not in incomplete_ids]
-    return complete_steps, incomplete_ids
-
-
-def _select_plans(
-    plans: pa.Table, scope: PlanScope, steps: Sequence[PlanChange], incomplete_ids: frozenset[int]
-) -> pa.Table:
-    """Keep the scope's complete plans and their replacements, each under its timeline's head."""
-    if incomplete_ids:
-        is_incomplete = pc.is_in(plans[c.PLAN_ID], pa.array(incomplete_ids, pa.int64()))
-        plans = plans.filter(pc.invert(is_incomplete))
-    if scope.plan_ids:
-        wanted_ids = scope.plan_ids | {step.to for step in steps}
-        plans = plans.filter(pc.is_in(plans[c.PLAN_ID], pa.array(wanted_ids, pa.int64())))
-    if not scope.heads:
-        return plans
-    snapshot_ids = plans[c.SNAPSHOT_ID].to_pylist()
-    heads = [scope.heads.get(snapshot_id, snapshot_id) for snapshot_id in snapshot_ids]
-    position = plans.schema.get_field_index(c.SNAPSHOT_ID)
-    return plans.set_column(position, c.SNAPSHOT_ID, pa.array(heads, pa.string()))
 
 
 _PRIVATE_TABLES: Final = tuple(

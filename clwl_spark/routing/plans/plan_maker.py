@@ -18,6 +18,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import ObjectType, Via
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.routing.planning.plans import (
     STATUS_EDITS,
@@ -120,7 +121,7 @@ def replace_plan_ids(rows: pa.Table, new_ids: Mapping[int, int]) -> pa.Table:
     return rows.set_column(rows.schema.get_field_index(c.PLAN_ID), c.PLAN_ID, ids)
 
 
-def _with_values(rows: pa.Table, name: str, values: Sequence[object]) -> pa.Table:
+def with_values(rows: pa.Table, name: str, values: Sequence[object]) -> pa.Table:
     """Replace a column's values, keeping its position and type."""
     field = rows.schema.field(name)
     return rows.set_column(rows.schema.get_field_index(name), field, pa.array(values, field.type))
@@ -199,9 +200,8 @@ class PlanMaker:
         """Return the requests that have no stored plan. Raise `LakeStateError` if IDs collide."""
         names = (c.PLAN_ID, *REQUEST)
         stored = self._source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, list(requests), names=names)
-        columns = [stored[name].to_pylist() for name in names]
         unplanned = dict(requests)
-        for plan_id, *stored_request in zip(*columns, strict=True):
+        for plan_id, *stored_request in as_tuples(stored.select(names)):
             if requests[plan_id] != tuple(stored_request):
                 raise id_collision_error(plan_id)
             unplanned.pop(plan_id, None)
@@ -233,29 +233,22 @@ class PlanMaker:
         prefixes = self._rule_set.semantics.dynamic_prefixes
         if not has_current_plans(self._source, previous_id, prefixes):
             return False
-        self._copy_plans(old_plans, new_id_by_old, snapshot_id, new.values())
-        return True
-
-    def _copy_plans(
-        self,
-        old_plans: pa.Table,
-        new_id_by_old: Mapping[int, int],
-        snapshot_id: str,
-        requests: Iterable[Request],
-    ) -> None:
-        """Store copies of plans and their candidates, for the same requests in a later snapshot."""
         source = self._source
         candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(new_id_by_old))
         source.add_rows(ROUTE_CANDIDATES.name, replace_plan_ids(candidates, new_id_by_old))
 
-        reset_counts = self._count_resets(requests)
+        reset_counts = self._count_resets(new.values())
         senders = old_plans[c.QMGR].to_pylist()
         epochs = [reset_counts.get((sender, snapshot_id), 0) for sender in senders]
         plans = replace_plan_ids(old_plans, new_id_by_old)
-        plans = _with_values(plans, c.SNAPSHOT_ID, [snapshot_id] * plans.num_rows)
-        plans = _with_values(plans, c.RESET_EPOCH, epochs)
-        check_unchanged(source, self._versions)
-        source.add_rows(ROUTE_PLANS.name, plans)
+        plans = with_values(plans, c.SNAPSHOT_ID, [snapshot_id] * plans.num_rows)
+        self._store(ROUTE_PLANS.name, with_values(plans, c.RESET_EPOCH, epochs))
+        return True
+
+    def _store(self, table: str, rows: DataFrame | pa.Table) -> None:
+        """Add finished rows to a table; raise if a snapshot changed meanwhile."""
+        check_unchanged(self._source, self._versions)
+        self._source.add_rows(table, rows)
 
     def _have_same_content(self, later: str, earlier: str) -> bool:
         """Return whether two snapshots have the same content. The result is cached."""
@@ -306,9 +299,7 @@ class PlanMaker:
     def _write(self, planned: Plans, requests: Iterable[Request], materialize: Materialize) -> None:
         """Store `route_candidates`, then `route_plans`; raise if a snapshot changed meanwhile."""
         self._source.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
-        plans = materialize(self._with_epochs(planned.plans, requests))
-        check_unchanged(self._source, self._versions)
-        self._source.add_rows(ROUTE_PLANS.name, plans)
+        self._store(ROUTE_PLANS.name, materialize(self._with_epochs(planned.plans, requests)))
 
     def topology(self, snapshot_ids: Sequence[str]) -> TopologyFrames:
         """Return the cluster configuration tables of at least these snapshots; cached."""
@@ -390,15 +381,12 @@ class PlanMaker:
         self._store_resets(resets)
 
     def _store_resets(self, resets: Sequence[tuple[object, ...]]) -> None:
-        """Add rows to `snapshot_resets`; raise if a snapshot changed meanwhile."""
-        rows = self._source.arrow_rows(SNAPSHOT_RESETS.name, resets)
-        check_unchanged(self._source, self._versions)
-        self._source.add_rows(SNAPSHOT_RESETS.name, rows)
+        self._store(SNAPSHOT_RESETS.name, self._source.arrow_rows(SNAPSHOT_RESETS.name, resets))
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
         """Add `reset_epoch` to plans: how often their sender's history has been reset."""
         counts = self._count_resets(requests)
-        rows = [(qmgr, snapshot_id, count) for (qmgr, snapshot_id), count in counts.items()]
+        rows = [(*key, count) for key, count in counts.items()]
         if not rows:
             return plans.withColumn(c.RESET_EPOCH, F.lit(0).cast("bigint"))
         epochs = broadcast(frame_from_rows(self._source.spark, rows, _EPOCHS))
@@ -456,15 +444,6 @@ def id_collision_error(plan_id: int) -> LakeStateError:
     )
 
 
-def index_by_plan_id(pairs: Iterable[tuple[int, Request]]) -> dict[int, Request]:
-    """Build a dict from (plan_id, put) pairs. Raise `LakeStateError` if two puts share an ID."""
-    requests: dict[int, Request] = {}
-    for plan_id, request in pairs:
-        if requests.setdefault(plan_id, request) != request:
-            raise id_collision_error(plan_id)
-    return requests
-
-
 def received_publications(requests: Mapping[int, Request]) -> dict[int, Request]:
     """Select the only first puts whose plan differs on a later hop (`RuleSet.is_onward`)."""
     return {
@@ -475,8 +454,13 @@ def received_publications(requests: Mapping[int, Request]) -> dict[int, Request]
 
 
 def index_requests(requests: Iterable[Request]) -> dict[int, Request]:
-    """Key requests by their hash, the plan ID."""
-    return index_by_plan_id((spark_hash(request), request) for request in requests)
+    """Key requests by their hash, the plan ID. Raise `LakeStateError` if two share one."""
+    by_id: dict[int, Request] = {}
+    for request in requests:
+        plan_id = spark_hash(request)
+        if by_id.setdefault(plan_id, request) != request:
+            raise id_collision_error(plan_id)
+    return by_id
 
 
 def drafts_for_plan_changes(

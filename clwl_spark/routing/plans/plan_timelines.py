@@ -19,10 +19,10 @@ import pyarrow.compute as pc
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType
 from clwl_spark.routing.planning.plan_ids import spark_hash
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import AVAILABLE_TIER
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, ROUTE_CANDIDATES, SNAPSHOT_CHANGES
@@ -177,10 +177,9 @@ class PlanTimelines:
         """The timelines that have more than one snapshot."""
         if not self.heads:
             return {}
-        refs_by_head: dict[str, list[SnapshotRef]] = defaultdict(list)
-        for ref in self.refs:
-            head = self.heads.get(ref.snapshot_id, ref.snapshot_id)
-            refs_by_head[head].append(ref)
+        refs_by_head = group_by(
+            self.refs, lambda ref: self.heads.get(ref.snapshot_id, ref.snapshot_id)
+        )
 
         changes = self._read_changes()
         changed_channels = {(row.qmgr, row.channel) for rows in changes.values() for row in rows}
@@ -236,9 +235,8 @@ def candidate_channels(
     """Read the channels of stored plans' candidates, by plan ID."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(plan_ids), names=names)
-    columns = [candidates[name].to_pylist() for name in names]
     channels: dict[int, set[RemoteChannel]] = defaultdict(set)
-    for plan_id, dest_qmgr, channel in zip(*columns, strict=True):
+    for plan_id, dest_qmgr, channel in column_tuples(candidates, *names):
         channels[plan_id].add((dest_qmgr, channel))
     return channels
 
