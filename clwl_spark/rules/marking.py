@@ -28,7 +28,6 @@ def in_play() -> Column:
 
 
 def is_remote() -> Column:
-    """True for candidate routes that leave the putting queue manager."""
     return ~F.col(c.IS_LOCAL)
 
 

@@ -217,7 +217,6 @@ def had_outage(lake: Lake) -> bool:
 
 
 def _status_sources(lake: Lake, snapshot_id: str) -> set[str]:
-    """Return the files that a snapshot's channel status comes from."""
     # Each status row names the file that it was read from.
     tables = [
         lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id], names=[c.SOURCE])

@@ -18,12 +18,7 @@ from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 import pyarrow.compute as pc
 
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
-from clwl_spark.routing.paths.channels import (
-    Link,
-    cluster_crossing,
-    sender_crossing,
-    status_tier,
-)
+from clwl_spark.routing.paths.channels import Link, cluster_crossing, sender_crossing, status_tier
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import max_depth
@@ -249,7 +244,6 @@ class ChannelHistory:
 
     @cached_property
     def _sharing(self) -> set[str]:
-        """The members of queue-sharing groups in the latest snapshot."""
         latest = self.network(len(self.names) - 1)
         return set(latest.snapshot.groups)
 
@@ -264,7 +258,6 @@ class ChannelHistory:
         return Link(qmgr, hop[c.XMITQ], hop[c.CHANNEL] or "", dest)
 
     def state(self, link: Link, position: int) -> ChannelState:
-        """Return a link's state in the snapshot at a position."""
         # One snapshot stands in for all those of a timeline in which this channel has the same
         # status, so the state is read only once.
         return self._state_in(link, self.paths_of.stand_in(self.names[position], (_subject(link),)))

@@ -61,13 +61,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
 )
 from clwl_spark.routing.links.hops import ending_rows, status_subjects
-from clwl_spark.routing.links.legs import (
-    SETTLED,
-    Leg,
-    LegResult,
-    arrivals_over,
-    evaluate_legs,
-)
+from clwl_spark.routing.links.legs import SETTLED, Leg, LegResult, arrivals_over, evaluate_legs
 from clwl_spark.routing.paths.channels import Link
 from clwl_spark.routing.paths.flow_hops import Transfer
 from clwl_spark.routing.paths.model import MAX_HOPS, Ending, unknown_ending
@@ -735,7 +729,6 @@ class StepPlanner:
         return step
 
     def _link_of(self, put: _Put) -> Link:
-        """Return the link that a put to a transmission queue uses."""
         row = put.row
         dest = row[c.DEST_QMGR]
         if not row[c.CHANNEL]:  # A sender channel can lead to a gateway, and not to the addressee.
@@ -890,7 +883,6 @@ class StepPlanner:
         return cells, end
 
     def _down_since(self, link: Link, position: int) -> int:
-        """Return the time at which a link's outage began."""
         # An earlier backlog knows the start, so a long outage's snapshots are not read each day.
         known_starts: list[int] = [
             backlog.ending[DOWN_SINCE]
@@ -1081,7 +1073,6 @@ class StepPlanner:
                 self._fillable.add(place)
 
     def _has_limited_queue(self) -> bool:
-        """Return whether any queue on which messages can wait has a MAXDEPTH in this period."""
         history = self._history
         links = self._links_with_waits()
         # A head is a snapshot that changes more than channel statuses, so only heads can differ in

@@ -181,7 +181,6 @@ class _Ticks(NamedTuple):
         return TimeRanges.of([(start, end)])
 
     def spread(self, rows: DataFrame) -> DataFrame:
-        """Give each of these slices a task."""
         return repartition_by_number(rows, int(self.slices[-1] - self.slices[0]) + 1, SLICE)
 
 
@@ -224,7 +223,6 @@ def path_hashes(spark: SparkSession, paths: pa.Table) -> PathHashes:
 
 
 def _of_senders(lake: Lake, table: Table, times: TimeRanges, touched: pa.Table) -> DataFrame:
-    """Return a table's rows for the senders of the `touched` hops, with their PUT."""
     has_touched_sender = F.col(c.QMGR).isin(touched[c.QMGR].unique().to_pylist())
     return lake.read_times(table.name, times).where(has_touched_sender).withColumn(PUT, put_key())
 

@@ -306,7 +306,6 @@ class EarlierWaits:
         return backlogs
 
     def _link_of(self, wait: Row) -> Link:
-        """Return the link for which a stored wait's messages were queued."""
         position = self._history.in_force(_queued_at(wait))
         # NEXT_QMGR is the other end of the channel, if it is known.
         return self._history.link(wait, wait[NEXT_QMGR] or "", position)

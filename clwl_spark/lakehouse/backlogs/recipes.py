@@ -59,8 +59,6 @@ _GREATEST: Final = 2**62
 
 
 class Numbering(Generic[_Item]):
-    """Gives each distinct item the next free number."""
-
     def __init__(self, items: Iterable[_Item] = ()) -> None:
         self.items = list(items)
         self._numbers = {item: number for number, item in enumerate(self.items)}
@@ -80,7 +78,6 @@ def on_disk(files: ExitStack, length: int, dtype: DTypeLike) -> NDArray[Any]:
 
 
 def chunks(start: int, end: int) -> Iterator[slice]:
-    """Divide a range of indexes into parts that fit in memory."""
     return (slice(first, min(first + CHUNK, end)) for first in range(start, end, CHUNK))
 
 
@@ -206,7 +203,6 @@ class State:
 
     @property
     def node(self) -> int:
-        """The node of the current message."""
         return int(self.nodes[self._message])
 
     @node.setter
@@ -300,7 +296,6 @@ class State:
         self._changes.append((_BIND, *binding, route + 1))
 
     def append(self, name: Hashable, kind: int) -> None:
-        """Add the message to the end of a line."""
         line = self._line_numbers(name)
         self._make_room()
         _append(self._cells, line, self._message << KIND_BITS | kind)

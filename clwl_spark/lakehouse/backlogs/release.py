@@ -569,7 +569,6 @@ def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
 
 
 def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
-    """Return the start of the last ingested snapshot up to a time."""
     for snapshot in reversed(catalog.valid):
         start = snapshot.valid_from or 0
         if is_capture(snapshot) and start <= time:

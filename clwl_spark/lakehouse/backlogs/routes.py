@@ -138,7 +138,6 @@ class RouteTable:
         return list(plans.with_requests(answers).to_pylist())
 
     def _rotation(self, plan_index: int, begin: int, end: int) -> Rotation:
-        """Return the round robin over a range of routes."""
         plans = self.plans
         routes = []
         for route in range(begin, end):

@@ -215,7 +215,6 @@ def in_microseconds(rows: pa.Table) -> pa.Table:
 
 
 def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Iterator[Row]:
-    """Yield the rows of `held_paths` that describe one event."""
     step = plan.steps[event.step]
     delay = _delay_cells(plan, event, causes)
     row = {PART: Part.HOP.value} | step.row | delay

@@ -268,8 +268,6 @@ class Simulation:
         return bisect_left(self.nodes.data, time, key=lambda node: self.kinds[node].time)
 
     def _put_range(self, start: int, end: int) -> None:
-        """Make the applications' puts of some messages."""
-
         def put(_: int) -> None:
             kind = self._message_kind
             self._now = kind.time
@@ -292,7 +290,6 @@ class Simulation:
         return tuple(reversed(events))
 
     def _event(self, node: int) -> Event:
-        """Return the last event of a node's history."""
         _previous, action, step, last_wait, *details = self._trie.items[node]
         end_of_previous_wait = self._event(last_wait) if last_wait else None
         return Event(Action(action), step, end_of_previous_wait, *details)
@@ -310,7 +307,6 @@ class Simulation:
         return node
 
     def _cause_number(self, ending: Row) -> int:
-        """Return an ending's index in `causes`, and add it if it is new."""
         # A row cannot be hashed. Its id stays unique, because `causes` keeps the row alive.
         index = self._cause_numbers.setdefault(id(ending), len(self.causes))
         if index == len(self.causes):

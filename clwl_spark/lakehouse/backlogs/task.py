@@ -156,7 +156,6 @@ def _block(cells: Row) -> pa.RecordBatch:
 
 
 def _by_slice(batches: Batches) -> Iterator[tuple[int, pa.Table]]:
-    """Yield the number and the rows of each slice in a task's input."""
     filled = [batch for batch in batches if batch.num_rows]
     if filled:
         rows = pa.Table.from_batches(filled)

@@ -33,12 +33,7 @@ from clwl_spark.lakehouse.validate.row_matching import (
     rows_not_in,
 )
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
-from clwl_spark.mq.vocabulary import (
-    DAILY_HOPS,
-    Disposition,
-    Duplicates,
-    RejectError,
-)
+from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, Duplicates, RejectError
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.transitions import WalkPlan
@@ -195,7 +190,6 @@ class Batch:
         return self.state is ...
 
     def first_hops(self, rows: DataFrame) -> DataFrame:
-        """Return the first hops among some results. Every outcome is one."""
         return rows.where(F.col(HOP) == 1) if self.has_hops else rows
 
     @cached_property
@@ -606,7 +600,6 @@ class Batch:
 
 
 def routed_rows(results: DataFrame) -> DataFrame:
-    """Leave out the rejected messages."""
     return results.where(F.col(c.ERROR).isNull())
 
 

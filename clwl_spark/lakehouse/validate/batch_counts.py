@@ -58,7 +58,6 @@ def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
 
 
 def plan_first_hops(counted: pa.Table, router: Router) -> FirstHopPlans:
-    """Plan the puts of the first hops among some counted results."""
     rows = frame_from_arrow(router.snapshots.source.spark, counted)
     requests, members = plan_again(router, _first_hops(rows))
     return FirstHopPlans(requests, None if members is None else to_arrow(members))

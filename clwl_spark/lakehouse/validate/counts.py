@@ -34,7 +34,6 @@ class TimeWindow:
 
     @property
     def micros(self) -> int:
-        """The window's length in microseconds."""
         return self.end - self.start
 
     def has(self, at: pd.Series) -> pd.Series:
@@ -190,7 +189,6 @@ def max_deviation(variance: pd.Series, largest: pd.Series | int, level: float) -
 def _compare_window(
     counts: pd.DataFrame, window: TimeWindow, routed: RoutedCounts, level: float
 ) -> pd.DataFrame:
-    """Compare MQ's message counts for one time window with predictions, and explain deviations."""
     plans = counts_by_plan(routed, window)
     counts = counts[(counts.from_time == window.start) & (counts.to_time == window.end)]
     sums = dict.fromkeys(("outcomes", "tried", "spread", "open_spread"), "sum")
@@ -295,7 +293,6 @@ def _total_deviations(table: pd.DataFrame, plans: pd.DataFrame, level: float) ->
 
 
 def _likely_causes(table: pd.DataFrame, totals: pd.DataFrame, level: float) -> pd.Series:
-    """Return the likeliest reason why each of MQ's message counts deviates from the prediction."""
     is_above = table.messages > table.highest
     is_below = table.messages < table.lowest
     exceeds_all_puts = table.messages > table.tried + table.highest - table.expected

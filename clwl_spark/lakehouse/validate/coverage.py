@@ -145,7 +145,6 @@ class Coverage:
         return report
 
     def _blind_spots(self, gate: Gate) -> Iterator[_BlindSpot]:
-        """Yield each reason why a gate could not have failed."""
         frames = self._frames_read_by(gate)
         if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
             yield _BlindSpot(_Effect.ERROR, self.paths.missing)
@@ -165,7 +164,6 @@ class Coverage:
         yield from self._missing_rows(gate, frames)
 
     def _missing_rows(self, gate: Gate, frames: Mapping[str, DataFrame]) -> Iterator[_BlindSpot]:
-        """Yield a reason for each table in which a gate had nothing to look at."""
         if isinstance(gate, Expectation) and gate.words.expect.startswith("expect_table_"):
             return  # A count of no rows is a valid result.
         required = required_values(gate)

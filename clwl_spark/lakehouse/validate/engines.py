@@ -29,15 +29,11 @@ _ROWS_PER_INSERT: Final = 50_000
 
 @dataclass(frozen=True, slots=True)
 class SqlView:
-    """A named query that rules can read like a table."""
-
     name: str
     query: str
 
 
 class SqliteEngine:
-    """Runs the SQL of rules on an in-memory SQLite database."""
-
     name = "sqlite"
 
     def __init__(
@@ -103,8 +99,6 @@ class SqliteEngine:
 
 
 class SparkSqlEngine:
-    """Runs the SQL of rules on DataFrames."""
-
     name = "spark"
 
     def __init__(
@@ -147,7 +141,6 @@ class SparkSqlEngine:
         self._named.forget()
 
     def _add_checkpointed(self, name: str, frame: DataFrame) -> None:
-        """Materialize a DataFrame, and let SQL read it by name."""
         # Views are built on views. Without a checkpoint, their plans would double at each level
         # and fill the memory.
         self._named.add(name, checkpoint(frame))

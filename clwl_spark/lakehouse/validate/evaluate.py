@@ -35,9 +35,7 @@ from clwl_spark.mq.text.lists import and_more
 from clwl_spark.mq.text.plurals import with_singulars
 from clwl_spark.snapshots.losses import ReadTable
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import (
-    TABLES,
-)
+from clwl_spark.tables import TABLES
 
 IN_MEMORY_ROWS: Final = 1_500_000
 """A snapshot is validated in memory if no table has more rows than this."""
@@ -158,7 +156,6 @@ def run_rules(
 
 
 def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
-    """Evaluate one SQL quality rule, and return its failing rows and run time."""
     started = time.monotonic()
     engine = tables.engine_for_rule(rule)
     finding = engine.failing(rule.words.sql, max_rows)

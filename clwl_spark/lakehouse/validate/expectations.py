@@ -176,7 +176,6 @@ def expectation_class(name: str, where: str) -> type[GxExpectation]:
 
 
 def _is_custom(expectation: Expectation) -> bool:
-    """Return whether an expectation's class is the user's, and not Great Expectations' own."""
     gx_class = expectation_class(expectation.words.expect, expectation.where)
     return not gx_class.__module__.startswith(f"{gx.__name__}.")
 
@@ -274,7 +273,6 @@ def _require_columns(expectation: Expectation, rows: TableRows) -> None:
 def _run_on_table(
     expectations: Sequence[Expectation], rows: TableRows, native: NativeResults
 ) -> dict[str, GateResult]:
-    """Run Great Expectations on one table, and add its own results to `native`."""
     started = time.monotonic()
     for_spark = expectations
     if isinstance(rows.frame, pd.DataFrame):
@@ -391,7 +389,6 @@ def _validate_with_gx(
 
 
 def _gx_expectation_for_rows(expectation: Expectation, rows: TableRows) -> GxExpectation:
-    """Build a Great Expectations object, with timestamp arguments suited to pandas or Spark."""
     as_given = _gx_expectation(expectation)
     if not isinstance(rows.type_of(expectation), TimestampType):
         return as_given
@@ -527,7 +524,6 @@ def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) 
 
 
 def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str]) -> Row:
-    """Return a dict for a row that failed an expectation: its keys, and its bad values as text."""
     row = {key: _jsonable(unexpected.get(key)) for key in keys}
     values = [f"{column} {_jsonable(unexpected.get(column))!r}" for column in columns.split(", ")]
     return row | {"detail": ", ".join(values)}

@@ -153,7 +153,6 @@ def _tables_named(rules: Sequence[SqlRule]) -> list[str]:
 
 
 def _gate_finding(gate: ExpectationWords | RuleWords, row: Row) -> Finding:
-    """Build the finding for one failing row."""
     fault = _gate_fault(gate.id, row)
     summary = f"{gate.title} Found: {row.get('detail')}"
     return Finding(fault.kind, fault.qmgr, fault.object, summary, gate.remedy, fault=fault)
@@ -171,7 +170,6 @@ def _built_in_gates() -> Gates:
 
 
 def _object_name(row: Mapping[str, object]) -> str:
-    """Return the name of the MQ object in a row that fails a quality gate, or ''."""
     columns = (c.CHANNEL, c.QUEUE, c.TOPIC, c.CLUSTER, c.CONNAME, c.QMID, c.QMGR)
     return next((str(row[column]) for column in columns if row.get(column)), "")
 

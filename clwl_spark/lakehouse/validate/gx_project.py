@@ -247,7 +247,6 @@ def _store(
 
 
 def _build_pages(context: AbstractDataContext, stored: _Stored) -> None:
-    """Build the Data Docs pages of some stored results, and of their suites."""
     pages: list[Any] = [*stored, *(key.expectation_suite_identifier for key in stored)]
     context.build_data_docs(resource_identifiers=pages)
 

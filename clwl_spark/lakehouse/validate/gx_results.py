@@ -186,7 +186,6 @@ def _result_values(
 def _validation(
     name: str, results: Sequence[ExpectationValidationResult], report: ValidationReport
 ) -> ExpectationSuiteValidationResult:
-    """Combine the results of one suite, with the report's subject as their data asset."""
     statistics = calc_validation_statistics(list(results))._asdict()
     asset = {"data_asset_name": re.sub(r"[^\w .:@+-]", "_", report.subject)}
     about = {
@@ -212,7 +211,6 @@ def _validation(
 
 
 def _escaped(value: Any) -> Any:  # noqa: ANN401  (whatever a result has)
-    """Escape for HTML every text in a value, however deeply it is nested."""
     if isinstance(value, Mapping):
         return {key: _escaped(element) for key, element in value.items()}
     if isinstance(value, list | tuple | set):

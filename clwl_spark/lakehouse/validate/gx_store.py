@@ -53,7 +53,6 @@ def intended_table(suite: GxSuite, tables: Mapping[str, Collection[str]]) -> str
 
 
 def other_data_note(names: Collection[str]) -> str:
-    """List the suites that were not run."""
     return (
         f"Suites for other data, which clwl did not run: {', '.join(sorted(names))}. "
         "If one is for clwl, name it after its table"

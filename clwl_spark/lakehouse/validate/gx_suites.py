@@ -51,14 +51,12 @@ class GxSuite:
 
 
 def is_gx_suite(content: object) -> bool:
-    """Return whether a file's content is a suite that Great Expectations saved."""
     keys = content.keys() if isinstance(content, dict) else set()
     is_named = "name" in keys or "expectation_suite_name" in keys
     return is_named and "expectations" in keys and "suite" not in keys
 
 
 def suite_from_object(suite: gx.ExpectationSuite, asset: str = "") -> GxSuite:
-    """Copy a suite object. `asset` is its data asset, if it belongs to a checkpoint."""
     configurations = suite.expectation_configurations
     for expectation, configuration in zip(suite.expectations, configurations, strict=True):
         # A configuration leaves out what a subclass has as its default.
@@ -114,7 +112,6 @@ def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuit
 
 
 def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
-    """Return an expectation's arguments, without those that say how to report it."""
     return without_keys(configuration.kwargs, _REPORTING_ARGUMENTS)
 
 

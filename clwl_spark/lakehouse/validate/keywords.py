@@ -39,7 +39,6 @@ def keywords_of(table: str, column: str) -> set[str]:
 
 
 def intended_keyword(value: str, keywords: Collection[str], similarity: float) -> str | None:
-    """Return the keyword that a value misspells, whatever its case."""
     value = value.strip(" %").lower()
     # A prefix can reverse the meaning: "undelivered" is no typo for "delivered".
     candidates = {word.lower(): word for word in keywords if word.lower().startswith(value[:1])}

@@ -33,7 +33,6 @@ class _LazyModule(ModuleType):
     """
 
     def __getattr__(self, name: str) -> object:
-        """Execute the module, and return its attribute."""
         self.__class__ = ModuleType  # type: ignore[assignment]
         if self.__spec__ is not None and self.__spec__.loader is not None:
             self.__spec__.loader.exec_module(self)
@@ -54,7 +53,6 @@ def _defer_import(name: str) -> None:
 
 
 def _is_clwl_process() -> bool:
-    """Return whether this process is the `clwl` program, run as a script or with `python -m`."""
     # Either way, the main module has the function `run` of `clwl_spark.__main__`.
     entry_point = getattr(sys.modules["__main__"], "run", None)
     return getattr(entry_point, "__globals__", {}).get("__package__") == "clwl_spark"

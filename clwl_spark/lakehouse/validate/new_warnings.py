@@ -119,7 +119,6 @@ def _new_rows(
 def _failing_rows(
     lake: TableSource, validations: Iterable[str]
 ) -> dict[tuple[str, str], list[Row]]:
-    """Return the stored failing rows, by validation and gate."""
     failures = lake.in_memory(GATE_FAILURES.name, _VALIDATION, sorted(validations))
     rows = defaultdict(list)
     for failure in failures.to_pylist():

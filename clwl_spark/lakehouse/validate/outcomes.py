@@ -346,7 +346,6 @@ def _forwarded_counts(hops: DataFrame) -> DataFrame:
 
 
 def _rejected_counts(lake: TableSource, key: Column) -> DataFrame:
-    """Count rejected messages by a key and their error."""
     rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
     counts = rejected.groupBy(key, c.ERROR).agg(F.count("*").alias("rejected"))
     return frame_from_rows(lake.spark, [], counts.schema) if is_known_empty(rejected) else counts

@@ -111,8 +111,6 @@ def _busiest_puts(hops: DataFrame) -> list[Row]:
 
 
 class _PlanRows(NamedTuple):
-    """Rows for `route_plans` and `route_candidates`, and whether every put got a plan."""
-
     plans: list[Row]
     candidates: list[Row]
     is_complete: bool

@@ -141,7 +141,6 @@ def serialize_reusable_report(report: ValidationReport) -> str | None:
 
 
 def _parse_report(text: str) -> ValidationReport | None:
-    """Parse a cached validation report from JSON; None if it is not valid."""
     try:
         return _REPORTS.validate_json(text)
     except ValidationError:

@@ -18,15 +18,11 @@ KEPT_ROWS: Final = 1_000
 
 
 class Severity(StrEnum):
-    """Whether a failing gate fails the validation, or only warns."""
-
     ERROR = "error"
     WARN = "warn"
 
 
 class GateVerdict(StrEnum):
-    """Whether a gate passed, failed, or could not be evaluated."""
-
     PASSED = "PASSED"
     FAILED = "FAILED"
     ERROR = "ERROR"
@@ -97,7 +93,6 @@ class GateResult:
         return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
 
     def to_json(self) -> dict[str, Any]:
-        """Return one quality gate's verdict, severity and failing rows as a dict for `--json`."""
         fields = asdict(self)
         finding = fields.pop("found")
         del fields["compares"]
@@ -207,7 +202,6 @@ class ValidationReport:
         return self.having(GateVerdict.ERROR)
 
     def to_json(self) -> dict[str, Any]:
-        """Return all quality gates' results and their totals as a dict for `--json`."""
         return {
             "validation_id": self.validation_id,
             "scope": self.scope.value,

@@ -22,7 +22,6 @@ class Example(NamedTuple):
 
 
 def hash_columns(columns: Sequence[str]) -> Column:
-    """Hash the values of some columns to one number."""
     # xxhash64 skips nulls, so a value could otherwise be mistaken for one in the next column.
     return F.xxhash64(*columns, *(F.col(name).isNull() for name in columns))
 
@@ -99,6 +98,5 @@ def _difference(name: str, expected_name: str) -> Column:
 
 
 def first_examples(rows: DataFrame) -> list[Example]:
-    """Collect the first failing rows, in the order of their messages."""
     first = rows.select(*Example._fields).orderBy(*Example._fields).take(KEPT_OFFENCES)
     return [Example(*row) for row in first]

@@ -38,7 +38,6 @@ SCOPE_OF_TABLE: Final = {
 
 
 def columns_by_table() -> dict[str, tuple[str, ...]]:
-    """Return the column names of each table and view that a quality gate can check."""
     tables = {name: tuple(table.names) for name, table in TABLES.items()}
     paths = {name: tuple(columns.split()) for name, columns in PATH_TABLE_COLUMNS.items()}
     return tables | paths | VALIDATION_VIEWS | LAKE_VIEWS

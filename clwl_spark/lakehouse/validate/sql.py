@@ -229,7 +229,6 @@ def _operands(node: Tree) -> tuple[Tree | None, list[Tree]]:
 
 
 def _is_negated(node: Tree) -> bool:
-    """Return whether a comparison means "is not", counting each NOT around it."""
     is_negated = isinstance(node, exp.NEQ | exp.NullSafeNEQ) or bool(node.args.get("negate"))
     while isinstance(node.parent, exp.Not | exp.Paren):
         node = node.parent

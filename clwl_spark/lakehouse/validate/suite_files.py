@@ -66,7 +66,6 @@ class SuiteDocument:
 
 @cache
 def gates_folder() -> Path:
-    """Return the folder of built-in quality gates: in the package, or a checkout's conf/gates."""
     package = Path(__file__).parents[2]
     packaged = package / "gates"
     return packaged if packaged.is_dir() else package.parent / "conf" / "gates"
@@ -84,7 +83,6 @@ def read_suites(
 
 
 def assertion_files(sources: Sequence[Path | GxSuite]) -> list[Path]:
-    """Return the files of assertions among the user's gates."""
     return [
         Path(found.name)
         for found in _read_suite_files(sources, [])
@@ -124,7 +122,6 @@ def _convert_gx_suites(
 def _read_suite_files(
     sources: Sequence[Path | GxSuite], notes: list[str]
 ) -> Iterator[SuiteDocument | GxSuite]:
-    """Read the suites in the files and folders among `sources`; note the skipped files."""
     paths = [source for source in sources if isinstance(source, Path)]
     for path in paths:
         for file in _list_suite_files(path, paths, notes):

@@ -205,7 +205,6 @@ class Gates:
 
     @property
     def user_gates(self) -> list[Gate]:
-        """The quality gates from the user's own suite files, as opposed to built-in ones."""
         return [gate for gate in self.all if _is_user_gate(gate)]
 
 
@@ -416,7 +415,6 @@ def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expecta
 
 
 def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
-    """Return a quality gate file's SQL rules, each with its `file:line`."""
     rules = []
     for position, definition in enumerate(suite.rules):
         where = document.where(("rules", position))
@@ -431,7 +429,6 @@ def _rules_in(document: SuiteDocument, suite: SuiteWords) -> list[SqlRule]:
 
 
 def _with_quarantine_of(suite: SuiteWords, gate: _AnyGate) -> _AnyGate:
-    """Apply a suite's `quarantine: false` to a gate that does not specify it."""
     if suite.quarantine or "quarantine" in gate.words.model_fields_set:
         return gate
     return replace(gate, words=gate.words.model_copy(update={"quarantine": False}))
@@ -470,7 +467,6 @@ def _require_unique_ids(gates: Sequence[Gate]) -> None:
 
 
 def _with_severity(gate: _AnyGate, overrides: Mapping[str, SuiteWords]) -> _AnyGate:
-    """Apply the `severities:` of the suite that lists a gate, if any does."""
     suite = overrides.get(gate.id)
     if suite is None:
         return gate

@@ -37,7 +37,6 @@ from clwl_spark.tables.routing import OUTCOME_RESULTS
 def gate_settings(
     gates: Sequence[Any], suite_table: str | None, gx_options: Mapping[str, Any]
 ) -> ValidationSettings:
-    """Open the user's gates and Great Expectations project."""
     project = open_project(gates, **gx_options)
     return ValidationSettings(project.suites, project=project, suite_table=suite_table)
 

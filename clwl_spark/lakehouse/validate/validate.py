@@ -102,10 +102,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import frame_at_hand
-from clwl_spark.tables import (
-    MESSAGES,
-    SNAPSHOTS,
-)
+from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros
@@ -124,8 +121,6 @@ _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 
 
 class Assertions(Protocol):
-    """Evaluates the user's files of assertions, each assertion as one gate."""
-
     def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]: ...
 
     def of_outcomes(self) -> list[GateResult]: ...
@@ -163,7 +158,6 @@ class ValidationSettings:
     def load_gates(
         self, scope: GateScope, *, has_batch: bool = False, has_lake: bool = True
     ) -> Gates:
-        """Load a validation's gates, and check the arguments of its expectations."""
         gates = load_gates(
             scope,
             self.gates,

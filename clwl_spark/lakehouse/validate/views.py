@@ -462,7 +462,6 @@ def ordered_messages_table(lake: TableSource) -> pa.Table:
 
 
 def _put_authority_table(table: losses.ReadTable) -> pa.Table:
-    """Return who may put to cluster queues, from the authority records."""
     grants = put_authority.put_permissions(table(AUTHORITIES.name).to_pylist())
     return pa.Table.from_pylist([grant._asdict() for grant in grants], put_authority.SCHEMA)
 

@@ -83,7 +83,6 @@ class LegResults:
         return self._endings.get(self.rows[leg].cells[_ENDING_ID_CELL], ())
 
     def endings_of(self, legs: Iterable[Leg]) -> Iterator[Row]:
-        """Yield the distinct endings of many legs."""
         ending_ids = dict.fromkeys(self.rows[leg].cells[_ENDING_ID_CELL] for leg in legs)
         for ending_id in ending_ids:
             yield from self._endings.get(ending_id, ())

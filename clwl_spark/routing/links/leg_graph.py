@@ -21,12 +21,7 @@ from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
-from clwl_spark.routing.links.channel_handles import (
-    ChannelUse,
-    Instance,
-    Place,
-    idle_limit,
-)
+from clwl_spark.routing.links.channel_handles import ChannelUse, Instance, Place, idle_limit
 from clwl_spark.routing.links.hops import LEG_RESULT, UNKNOWN_ROUTE, HopReader, LegRow
 from clwl_spark.routing.links.leg_cases import (
     Case,
@@ -37,12 +32,7 @@ from clwl_spark.routing.links.leg_cases import (
     options_by_header,
 )
 from clwl_spark.routing.links.legs import SETTLED, Leg, arrival_channel
-from clwl_spark.routing.links.starts import (
-    HAS_OPEN,
-    IN_GROUP,
-    NONPERSISTENT,
-    PERSISTENT,
-)
+from clwl_spark.routing.links.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
 from clwl_spark.routing.paths.later_hops import with_later_hops
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.facts import FACTS, parse_facts
@@ -195,7 +185,6 @@ class LegGraph:
         self._crossings: dict[Hashable, _Crossing] = {}
 
     def add(self, node: Node) -> int:
-        """Return a node's index, adding the node if it is new."""
         if node not in self._indexes:
             self._indexes[node] = len(self.nodes)
             self.nodes.append(node)
@@ -512,13 +501,11 @@ def _has_binding_key(
 
 
 def with_dest_object(route: Route, dest_object: str) -> Route:
-    """Return the same route to another object."""
     dest_qmgr, _, channel, cluster, is_local = route
     return dest_qmgr, dest_object, channel, cluster, is_local
 
 
 def _leg_of(outcome: Sequence[Any], node: Node) -> Leg:
-    """Build a leg from the _OUTCOME_COLUMNS of a departure, and the options of its node."""
     bind = _BIND_NAMES[node.options % HAS_OPEN]
     in_group = bool(node.options & IN_GROUP)
     persistence = node.options // NONPERSISTENT

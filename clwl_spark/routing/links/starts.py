@@ -103,7 +103,6 @@ def _times_to_positions(rows: DataFrame, since: NDArray[np.int64]) -> DataFrame:
 
 
 def possible_options(columns: Collection[str]) -> list[int]:
-    """List the OPTIONS that messages with these columns can have."""
     values_by_column = {
         c.BIND: sorted(set(BIND_CODES.values())),
         c.OPEN_ID: [0, HAS_OPEN],

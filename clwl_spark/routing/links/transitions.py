@@ -30,9 +30,7 @@ from clwl_spark.routing.links.channel_handles import (
     last_stops,
 )
 from clwl_spark.routing.links.hops import UNKNOWN_ROUTE, HopReader, OpenPaths
-from clwl_spark.routing.links.leg_cases import (
-    Possibilities,
-)
+from clwl_spark.routing.links.leg_cases import Possibilities
 from clwl_spark.routing.links.leg_graph import GraphLeg, LegGraph, Node, with_dest_object
 from clwl_spark.routing.links.legs import SETTLED
 from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap, valid_from_times

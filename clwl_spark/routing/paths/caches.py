@@ -117,13 +117,11 @@ class StaleRecord:
 
     @property
     def confirm(self) -> str:
-        """The command that displays the record, and where to run it."""
         name = self.host if self.kind == "channel" else self.name
         return f"{commands.display(_DISPLAYED_BY[self.kind], name, 'ALL')} on {self.holder}"
 
     @property
     def fix(self) -> str:
-        """How to bring the record up to date."""
         refresh = commands.command("REFRESH", "CLUSTER", self.cached[c.CLUSTER])
         return (
             f"check that the files of {join_names({self.holder, self.host})} are current, and that "
@@ -171,8 +169,6 @@ def _parameter(table: str, column: str, value: object) -> str:
 
 
 def stale_records(network: Network) -> Mapping[str, Sequence[StaleRecord]]:
-    """Return a snapshot's stale records, by the queue manager that holds them."""
-
     def find() -> dict[str, list[StaleRecord]]:
         records = [record for table in COMPARED for record in _compare_table(network, table)]
         records.sort(
@@ -265,12 +261,10 @@ def _outdated_inhibitions(put: PlannedPut, name: str, column: str) -> Iterator[S
 
 
 def _is_cached(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-    """True for a row that comes from a DISPLAY of a cluster cache."""
     return (col(c.OBSERVER) != DEFAULT_OBSERVER) & (col(c.CLUSTER) != "")
 
 
 def _compare_table(network: Network, table: str) -> Iterator[StaleRecord]:
-    """Yield a table's stale records."""
     kind = OBJECT_TABLES[table].kind
     suspects = _names_that_may_be_stale(network, table)
     if not suspects:
@@ -383,7 +377,6 @@ def _as_owner_states(network: Network, table: str, row: Row) -> Row:
 
 
 def _differs(network: Network, table: str, column: str, cached: Row, defined: Row) -> bool:
-    """Return whether both sides show an attribute, with different values."""
     if cached[column] is None or cached[column] == effective_value(table, column, defined[column]):
         return False
     if column in TO_CONNECT:

@@ -16,15 +16,7 @@ from clwl_spark.mq.algorithm.resolution import MAX_RESOLUTION_STEPS
 from clwl_spark.mq.algorithm.rules import EXIT, PUT_ENABLED
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    SCTQ,
-    DefBind,
-    FailedStep,
-    PlanKind,
-    QueueType,
-    Reason,
-    Usage,
-)
+from clwl_spark.mq.vocabulary import SCTQ, DefBind, FailedStep, PlanKind, QueueType, Reason, Usage
 from clwl_spark.routing.paths.caches import deleted_objects, stale_inhibition
 from clwl_spark.routing.paths.model import DetailAndFix
 from clwl_spark.routing.paths.network import Network
@@ -172,7 +164,6 @@ def fault_owner(put: PlannedPut, step: str) -> str:
 
 
 def _put_disabled_hosts(put: PlannedPut) -> set[str]:
-    """Return the hosts of the candidates that were eliminated for PUT(DISABLED)."""
     return {
         candidate[c.DEST_QMGR]
         for candidate in put.candidates
@@ -197,7 +188,6 @@ def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
 
 
 def _explain_put_disabled(put: PlannedPut, name: str, role: str = "") -> DetailAndFix:
-    """Return (problem, fix) for a put that fails because a queue has PUT(DISABLED)."""
     subject = f"{_describe_local_queue(put, name)} on {put.qmgr}"
     if role:
         subject += f", {role},"
@@ -284,7 +274,6 @@ def _explain_local_qmgr_name(put: PlannedPut) -> DetailAndFix:
 
 
 def _explain_alias_target(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain an alias whose TARGET is missing or of the wrong type."""
     aliases = [
         queue
         for queue in put.definitions
@@ -431,7 +420,6 @@ def _explain_named_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_default_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain why the queue manager's DEFXMITQ cannot be used."""
     role = f"the DEFXMITQ used for the unknown queue manager {put.named_qmgr}"
     if put.reason == Reason.DEF_XMIT_Q_USAGE_ERROR and name == SCTQ:
         return (
@@ -469,7 +457,6 @@ def disabled_topic_hosts(put: PlannedPut, name: str) -> set[str]:
 
 
 def _explain_publish_disabled(put: PlannedPut, name: str) -> DetailAndFix:
-    """Return (problem, fix) for a publication that fails because a topic has PUB(DISABLED)."""
     hosts = join_names(disabled_topic_hosts(put, name)) or "its host"
     text = f"{commands.parameter('TOPIC', name)} on {hosts} has PUB(DISABLED)"
     local_strings = [
@@ -503,7 +490,6 @@ def _explain_no_destination(put: PlannedPut, _name: str) -> DetailAndFix:
 
 
 def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
-    """Explain a put whose remaining cluster instances are all put-disabled."""
     disabled_hosts = _put_disabled_hosts(put)
     keyword = "PUB" if put.is_publication else "PUT"
     name = chosen_name(put.plan)

@@ -76,7 +76,6 @@ class Link(NamedTuple):
         )
 
     def doubt(self, cause: str, name: str, owner: str, diagnosis: DetailAndFix) -> Ending:
-        """Build the unknown ending of messages that the channel may not deliver."""
         waiting = self.waiting(cause, name, owner, diagnosis)
         return replace(waiting, disposition=Disposition.UNKNOWN, queue="")
 
@@ -109,7 +108,6 @@ class Crossing(NamedTuple):
     check: ChannelCheck = ChannelCheck()
 
     def with_put_authority(self, network: Network, put: Put) -> "Crossing":
-        """Return the crossing with a warning added if the receiver may lack authority to put."""
         link = self.link
         authority = can_put(network, Connection(link.qmgr, link.channel, link.dest), put)
         if authority == ChannelCheck():
@@ -336,7 +334,6 @@ def _stoppages(network: Network, link: Link, state: _ChannelState) -> Iterator[E
 
 
 def _start_command(network: Network, link: Link) -> str:
-    """Return the START CHANNEL command for a sending end, and where to run it."""
     is_shared = len(network.snapshot.hosts(link.qmgr, link.xmitq)) > 1
     return f"{commands.start_channel(link.channel, is_shared=is_shared)} on {link.qmgr}"
 
@@ -413,7 +410,6 @@ def _why_down(network: Network, link: Link, state: _ChannelState) -> Obstacle | 
 
 @cached_per_network
 def _unreachable_receiver(network: Network, dest: str, channel: str) -> Obstacle | None:
-    """Blame a CLUSRCVR if several senders are retrying it."""
     receiver = network.row(CLUSTER_CHANNELS, dest, c.CHANNEL, channel)
     retrying = [
         row[c.QMGR]

@@ -103,7 +103,6 @@ class FlowChange:
         return self.is_new or fails_more or blocks_more or subscriber_loses
 
     def _lost_subscriber_copies(self, *, has_failures: bool) -> dict[Ending, float]:
-        """Return a failure for each subscriber that the change silently deprives of its copy."""
         old = self.before
         new = self.after
         if not old.is_publication:
@@ -135,7 +134,6 @@ class FlowChange:
         return lost
 
     def _lost_stream_copies(self) -> dict[Ending, float]:
-        """Return a failure for each STREAMQ that loses its copies while the originals arrive."""
         old = self.before
         new = self.after
         keeps_endings = old.endings.keys() <= new.endings.keys()
@@ -190,7 +188,6 @@ def subscriptions(flow: Flow) -> set[Subscription]:
 
 
 def _no_copy(earlier: Ending, cause: str, fix: str) -> Ending:
-    """Build the ending for a destination that no longer gets a copy."""
     qmgr = earlier.qmgr
     queue = earlier.queue
     text = f"{queue or 'a subscriber'} on {qmgr} no longer gets a copy"
@@ -256,7 +253,6 @@ class EndingImpact:
     messages: float = 0.0
 
     def to_json(self) -> Row:
-        """Return the ending for JSON output, with its message count and its puts."""
         puts = [change.put.to_json() for change in self.changes]
         return {**self.ending.to_json(), "messages": round(self.messages, 6), "puts": puts}
 
@@ -292,7 +288,6 @@ class FlowComparison:
 
     @cached_property
     def new_harm(self) -> list[EndingImpact]:
-        """The delivery failures that the change causes, with the most messages first."""
         return impacts_by_ending(self.changes, lambda change: change.new_harm)
 
     @cached_property
@@ -310,12 +305,10 @@ class FlowComparison:
 
     @cached_property
     def old_problems(self) -> list[EndingImpact]:
-        """The delivery failures that existed before the change and remain after it."""
         return impacts_by_ending(self.changes, lambda change: change.old_problems)
 
     @cached_property
     def repaired(self) -> list[EndingImpact]:
-        """The delivery failures that the change fixes, with the most messages first."""
         return impacts_by_ending(self.changes, lambda change: change.repaired)
 
     @cached_property
@@ -331,7 +324,6 @@ class FlowComparison:
         return Assessment(Verdict.OK, self._describe_harmless(), describe_assumptions(flows))
 
     def _describe_harmless(self) -> str:
-        """Return the summary of a change that stops no messages."""
         unread = chain.from_iterable(change.newly_unread for change in self.changes)
         text = f"no messages stop arriving{describe_unread(unread)}"
         count = len({impact.ending.root_cause for impact in self.old_problems})

@@ -11,11 +11,7 @@ from functools import partial
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    ObjectType,
-    PlanKind,
-    QueueType,
-)
+from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType
 from clwl_spark.routing.paths.caches import STALE_CACHE, StaleRecord, deleted_objects
 from clwl_spark.routing.paths.failed_puts import not_ingested_ending
 from clwl_spark.routing.paths.model import Ending, Hop, unknown_ending
@@ -26,11 +22,7 @@ from clwl_spark.routing.paths.repositories import cached_rows, find_isolation, r
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import filter_mark
 from clwl_spark.snapshots.sharing_groups import disputed_columns
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    QUEUES,
-    TOPICS,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
 
@@ -90,7 +82,6 @@ def _unjoined_host_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
 
 
 def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
-    """Return whether a running channel or its cluster cache shows that a sender knows a host."""
     if any(row[c.DEST_QMGR] == host and row[c.STATUS] == "RUNNING" for row in hop.candidates):
         return True
     return bool(cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))

@@ -258,7 +258,6 @@ class Paths:
         return [request for request in requests if request not in self.plans]
 
     def match_subscriptions(self, arrivals: Collection[Arrival]) -> None:
-        """Find and cache the subscriptions that get each publication."""
         if self.head:
             head_id = self.head.network.snapshot_id
             in_head = {arrival: replace(arrival, snapshot_id=head_id) for arrival in arrivals}

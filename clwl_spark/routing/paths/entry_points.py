@@ -4,22 +4,12 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 
-from clwl_spark.mq.vocabulary import (
-    ObjectType,
-    QueueType,
-    Usage,
-)
+from clwl_spark.mq.vocabulary import ObjectType, QueueType, Usage
 from clwl_spark.routing.paths.model import ANY_QUEUE, Put
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.snapshots.snapshot import Condition, every_row, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    QUEUE_MANAGERS,
-    QUEUES,
-    SUBSCRIPTIONS,
-    TOPICS,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
 
 _INTERNAL: Final = ("SYSTEM.", "AMQ.", "$SYS")
@@ -88,7 +78,6 @@ def entry_points(
 
 @cached_per_network
 def openable_names(network: Network) -> set[OpenableName]:
-    """Return each name that applications can put to, with its owner and its cluster."""
     return _openable(network, every_row)
 
 

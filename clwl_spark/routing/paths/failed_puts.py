@@ -7,11 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.vocabulary import (
-    Disposition,
-    FailedStep,
-    Reason,
-)
+from clwl_spark.mq.vocabulary import Disposition, FailedStep, Reason
 from clwl_spark.routing.paths.caches import stale_inhibition
 from clwl_spark.routing.paths.causes import explain_failed_step, fault_owner
 from clwl_spark.routing.paths.model import ANY_QUEUE, DetailAndFix, Ending, Hop, unknown_ending
@@ -19,9 +15,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import UNKNOWN_NAME_REASONS, PlannedPut
 from clwl_spark.routing.paths.repositories import possible_host, unseen_cluster
 from clwl_spark.rows import Row
-from clwl_spark.tables import (
-    QUEUES,
-)
+from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
 
 
@@ -71,7 +65,6 @@ def _refusal(put: PlannedPut, reason: int, step: str, name: str) -> Ending:
 
 
 def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
-    """Return (problem, fix) for a put that is refused or dead-lettered."""
     if not ending.cause:  # The plan does not name its failed step.
         return "", ""
     has_arrived = ending.disposition != Disposition.REFUSED

@@ -3,10 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
-from clwl_spark.mq.vocabulary import (
-    Disposition,
-    FailedStep,
-)
+from clwl_spark.mq.vocabulary import Disposition, FailedStep
 from clwl_spark.routing.paths.causes import explain_failed_step, fault_owner
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Ending, refused_ending

@@ -96,12 +96,10 @@ class AffectedFlow(NamedTuple):
 
     @property
     def names(self) -> PutNames:
-        """The affected put's sender and target."""
         return PutNames(self.qmgr, self.object_name, self.object_qmgr, self.object_type)
 
     @property
     def put(self) -> Put:
-        """The affected put's queue manager and target, as a `Put` with default options."""
         return Put(self.qmgr, self.object_name, self.object_qmgr, object_type=self.object_type)
 
 
@@ -251,7 +249,6 @@ class Finding:
 
     @classmethod
     def of(cls, ending: Ending) -> "Finding":
-        """Build the finding for the cause of an ending."""
         if ending.is_harm:
             impact = Impact.HARM
         elif ending.is_unknown:
@@ -310,7 +307,6 @@ class Finding:
 
     @property
     def senders(self) -> list[str]:
-        """The queue managers on which the affected puts are made."""
         return sorted({flow.qmgr for flow in self.flows})
 
     @property
@@ -429,12 +425,6 @@ def finding_sort_key(finding: Finding) -> tuple[Any, ...]:
         -finding.entries,
         (finding.qmgr, finding.object, finding.kind),
     )
-
-
-def worst_verdict(findings: Iterable[Finding]) -> Verdict:
-    """Return the worst verdict among findings: harm, then unknown, then ok."""
-    worst_first = list(Verdict)
-    return min((finding.verdict for finding in findings), key=worst_first.index, default=Verdict.OK)
 
 
 def merge_and_rank(findings: Iterable[Finding]) -> list[Finding]:

@@ -10,14 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from clwl_spark.mq.vocabulary import (
-    Disposition,
-    End,
-    ObjectType,
-    PlanKind,
-    QueueType,
-    Via,
-)
+from clwl_spark.mq.vocabulary import Disposition, End, ObjectType, PlanKind, QueueType, Via
 from clwl_spark.routing.paths.channels import Crossing, Link, cluster_crossing, sender_crossing
 from clwl_spark.routing.paths.doubts import publication_doubts, routing_doubts
 from clwl_spark.routing.paths.failed_puts import failed_put_ending, not_ingested_ending

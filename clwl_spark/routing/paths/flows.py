@@ -11,11 +11,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 from math import isfinite
 
-from clwl_spark.mq.vocabulary import (
-    Disposition,
-    Persistence,
-    Via,
-)
+from clwl_spark.mq.vocabulary import Disposition, Persistence, Via
 from clwl_spark.routing.paths.channels import Crossing, Link
 from clwl_spark.routing.paths.flow_hops import FlowHop, Transfer
 from clwl_spark.routing.paths.model import (
@@ -59,12 +55,10 @@ class Flow:
 
     @property
     def hops(self) -> list[Hop]:
-        """The hops on all paths of a put, each with the routes that it chooses from."""
         return [flow_hop.hop for flow_hop in self.flow_hops]
 
     @property
     def crossings(self) -> list[Crossing]:
-        """The predicted result of each channel that a put's messages cross, on all their paths."""
         return [crossing for flow_hop in self.flow_hops for crossing in flow_hop.crossings]
 
     @property

@@ -17,7 +17,6 @@ from clwl_spark.tables import columns as c
 def build_hop(
     put: Put, plan: Row, routes: Sequence[Row], network: Network, candidates: Sequence[Row] = ()
 ) -> Hop:
-    """Build one hop of a put's path from its routes: where each leads, and with what share."""
     if plan[c.REASON] != 0:
         branches = [Branch(1.0, end=_dead_end(put, plan[c.REASON]))]
     elif plan[c.KIND] == PlanKind.LOCAL:
@@ -83,5 +82,4 @@ def _dead_end(put: Put, reason: int) -> RouteEnd:
 
 
 def _end_kind(plan: Row) -> End:
-    """Return whether a put resolves to a queue or to a topic."""
     return End.QUEUE if topic_string(plan) is None else End.TOPIC

@@ -9,19 +9,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import (
-    ClusterRoute,
-    ObjectType,
-    QueueType,
-    SubType,
-    Via,
-)
+from clwl_spark.mq.vocabulary import ClusterRoute, ObjectType, QueueType, SubType, Via
 from clwl_spark.routing.paths.network import Network, cached_per_network
-from clwl_spark.tables import (
-    QUEUES,
-    SUBSCRIPTIONS,
-    TOPICS,
-)
+from clwl_spark.tables import QUEUES, SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
 
 _MAX_GUESSES: Final = 100

@@ -114,7 +114,6 @@ class Put:
         return f"{name} on {self.object_qmgr}" if self.object_qmgr else name
 
     def to_json(self) -> Row:
-        """Return the put's queue manager and target for JSON output, without its options."""
         return {
             "qmgr": self.qmgr,
             "object_type": self.object_type,
@@ -299,7 +298,6 @@ class Obstacle:
 
     @property
     def fault(self) -> Fault:
-        """The obstacle's identity, which the endings that it causes have too."""
         return Fault.of(self.cause, self.owner, self.object, self.text)
 
 
@@ -370,12 +368,10 @@ class Ending:
 
     @property
     def stored_cause(self) -> StoredCause:
-        """The cause, with its queue manager and object."""
         return StoredCause(self.cause, self.owner, self.object)
 
     @property
     def has_arrived(self) -> bool:
-        """Whether the messages reach their destination queue."""
         return self.disposition in ARRIVED
 
     @property
@@ -390,7 +386,6 @@ class Ending:
 
     @property
     def is_unknown(self) -> bool:
-        """Whether the snapshot does not show if the messages arrive."""
         return self.disposition == Disposition.UNKNOWN
 
     @property
@@ -418,12 +413,10 @@ class Ending:
 
     @property
     def fix(self) -> str:
-        """How to fix the delivery problem, or the command that captures the missing data."""
         _, fix = self.detail_and_fix()
         return fix
 
     def detail_and_fix(self) -> DetailAndFix:
-        """The explanation of a delivery problem, and how to fix it."""
         return self.diagnosis(self) if callable(self.diagnosis) else self.diagnosis
 
     @property
@@ -437,7 +430,6 @@ class Ending:
         return f"{text} with {reason_text(self.reason)}" if self.reason else text
 
     def to_json(self) -> Row:
-        """Return where and why these messages end, and the fix, for JSON output."""
         return {
             "disposition": self.disposition.value,
             "qmgr": self.qmgr,
@@ -474,7 +466,6 @@ def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str)
 def refused_ending(
     qmgr: str, reason: int, cause: str, name: str, diagnosis: DetailAndFix
 ) -> Ending:
-    """Build the ending of a put that fails because of the object `name` on its queue manager."""
     return Ending(
         Disposition.REFUSED,
         qmgr,

@@ -9,11 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
-from clwl_spark.mq.vocabulary import (
-    CHLAUTH,
-    DEFAULT_STATUS,
-    STATUS_TIERS,
-)
+from clwl_spark.mq.vocabulary import CHLAUTH, DEFAULT_STATUS, STATUS_TIERS
 from clwl_spark.routing.paths.model import StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.channel_links import channel_links
@@ -51,8 +47,6 @@ _Result = TypeVar("_Result")
 def cached_per_network(
     function: Callable[Concatenate["Network", _Arguments], _Result],
 ) -> Callable[Concatenate["Network", _Arguments], _Result]:
-    """Decorate a function to cache its results on its first argument, a `Network`."""
-
     @wraps(function)
     def cached(
         network: "Network", /, *args: _Arguments.args, **kwargs: _Arguments.kwargs
@@ -275,7 +269,6 @@ class Network:
         return memo.get("channel definitions", self._read_definitions).get((qmgr, kind), {})
 
     def _read_definitions(self) -> dict[tuple[str, str], dict[str, Row]]:
-        """Read the raw definitions that channels depend on, by (queue manager, kind) and name."""
         xmitqs = self.snapshot.names(MESSAGE_CHANNELS.name, c.XMITQ)
         rows = self.snapshot.select(
             DEFINITIONS.name,
@@ -348,13 +341,11 @@ class Network:
         return any(not source.endswith(SHOWS_IT) for source in sources)
 
     def has_all_queues(self, qmgr: str) -> bool:
-        """Return whether the snapshot has every queue of a queue manager."""
         return (
             self.is_ingested(qmgr) and self.snapshot.qmgr(qmgr).get(c.QUEUES_COMPLETE) is not False
         )
 
     def has_all_channels(self, qmgr: str) -> bool:
-        """Return whether the snapshot has every channel of a queue manager."""
         return self.is_scripted(qmgr) or bool(self.captured(qmgr, "CHANNEL"))
 
     def is_scripted(self, qmgr: str) -> bool:
@@ -368,7 +359,6 @@ def one_of(column: str, values: Collection[str]) -> Condition:
 
 
 def capture_advice(subject: str, qmgr: str) -> str:
-    """Return the advice to ingest `DISPLAY subject(*) ALL` from a queue manager."""
     return f"ingest the output of {commands.display(subject, '*', 'ALL')} from {qmgr}"
 
 

@@ -69,7 +69,6 @@ class PlannedPut:
 
     @property
     def qmgr(self) -> str:
-        """The queue manager on which the put is made."""
         return str(self.plan[c.QMGR])
 
     @property
@@ -79,7 +78,6 @@ class PlannedPut:
 
     @property
     def name(self) -> str:
-        """The object name at which name resolution ended."""
         return str(self.plan[c.RESOLVED_OBJECT])
 
     @property
@@ -222,7 +220,6 @@ def replan_with_statuses(
 def _draft_variants(
     variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, keep: Materialize
 ) -> DraftPlans:
-    """Build a draft plan for each variant. One put can have several, so IDs are their positions."""
     # A plan with candidates has resolved its name, so any failure came from the rules.
     without_failure = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
     plans = []
@@ -313,7 +310,6 @@ def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) ->
 
 
 def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
-    """Format a candidate route as an element of `routes` in `clwl explain --json`."""
     is_local = row[c.IS_LOCAL]
     return {
         c.DEST_QMGR: row[c.DEST_QMGR],

@@ -29,7 +29,6 @@ class PutVolume:
         jms.expand_uri(self)
 
     def request(self, snapshot_id: str) -> Request:
-        """Return this put as a `Request`, the key of its routes in one configuration snapshot."""
         return Request(
             snapshot_id, self.qmgr, self.object_type, self.object_name, self.object_qmgr, self.via
         )

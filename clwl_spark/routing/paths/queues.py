@@ -31,12 +31,7 @@ from clwl_spark.routing.paths.references import exists
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    MESSAGE_CHANNELS,
-    QUEUE_STATUS,
-    QUEUES,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 
 XQH_LENGTH: Final = 428
@@ -144,7 +139,6 @@ def queue_or_model(network: Network, qmgr: str, name: str) -> Row:
 
 @cached_per_network
 def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Ending | None:
-    """Return the failure of a put to a local queue that is full, or too small for the message."""
     queue = queue_or_model(network, qmgr, name)
     return (
         _too_big_ending(network, qmgr, network.snapshot.qmgr(qmgr), length)
@@ -154,7 +148,6 @@ def queue_rejection(network: Network, qmgr: str, name: str, length: int) -> Endi
 
 
 def _too_big_ending(network: Network, qmgr: str, definition: Row, length: int) -> Ending | None:
-    """Return the failure of a message that exceeds the MAXMSGL of a queue or queue manager."""
     limit = exceeded_limit(network, definition, c.MAXMSGL, length)
     if not limit:
         return None
@@ -177,7 +170,6 @@ def _too_big_ending(network: Network, qmgr: str, definition: Row, length: int) -
 
 
 def _queue_full_ending(network: Network, qmgr: str, name: str, queue: Row) -> Ending | None:
-    """Return the failure of a put to a queue whose CURDEPTH has reached its MAXDEPTH."""
     depth = network.row(QUEUE_STATUS, qmgr, c.QUEUE, name).get(c.CURDEPTH) or 0
     limit = exceeded_limit(network, queue, c.MAXDEPTH, depth + 1)
     if not limit:
@@ -276,7 +268,6 @@ FILLED_BY_BACKLOG = "waiting messages have filled"
 
 
 def overflow_ending(network: Network, qmgr: str, xmitq: str) -> Ending:
-    """Return the failure of a put to a transmission queue that a backlog has filled."""
     limit = int(max_depth(network, qmgr, xmitq))
     text = f"{FILLED_BY_BACKLOG} {xmitq} on {qmgr}, which has MAXDEPTH({limit})"
     enlarge = _enlarge_command(xmitq, network.queue(qmgr, xmitq), limit)
@@ -350,7 +341,6 @@ def as_nonpersistent(network: Network, ending: Ending) -> Ending:
 
 
 def _has_normal_speed(network: Network, qmgr: str, channel: str) -> bool:
-    """Return whether either end of a channel on this queue manager has NPMSPEED(NORMAL)."""
     for table in (MESSAGE_CHANNELS, CLUSTER_CHANNELS):
         for row in network.snapshot.lookup(table, c.CHANNEL, [channel]):
             # Receivers on several queue managers often have the same name.

@@ -11,12 +11,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    PlanKind,
-    QueueType,
-    TargetType,
-    Usage,
-)
+from clwl_spark.mq.vocabulary import PlanKind, QueueType, TargetType, Usage
 from clwl_spark.routing.paths.model import sum_shares
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut
 from clwl_spark.rows import Row
@@ -37,8 +32,6 @@ _MAX_APPLICATIONS: Final = 5
 
 
 class ReaderState(StrEnum):
-    """Whether a queue instance has a reader."""
-
     READ = "READ"
     NO_READER = "NO_READER"
     TRIGGERED = "TRIGGERED"
@@ -167,7 +160,6 @@ def instances_text(state: ReaderState, readers: Iterable[InstanceReaders]) -> st
 
 
 def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts") -> list[str]:
-    """Return a warning if some messages go to queue instances without a reader."""
     share = unread_share(readers)
     if not share:
         return []
@@ -176,7 +168,6 @@ def reader_warnings(readers: Sequence[InstanceReaders], puts: str = "these puts"
 
 
 def reader_notes(snapshot: Snapshot, readers: Sequence[InstanceReaders]) -> list[str]:
-    """Return notes on queues with unknown or triggered readers, and on unbalanced applications."""
     if unread_share(readers) is None:
         return []
     notes = []

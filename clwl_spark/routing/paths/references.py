@@ -69,7 +69,6 @@ def lists_all(network: Network, qmgr: str, kind: str) -> bool:
 
 
 def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
-    """Return whether the snapshot is known to have all of a queue manager's CHLAUTH rules."""
     is_dumped = network.captured(qmgr, "DUMP") and network.definitions(qmgr, CHLAUTH)
     return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
@@ -82,8 +81,6 @@ def _is_kind_stored(network: Network, kind: str) -> bool:
 
 
 def _defined(network: Network, kind: str) -> set[tuple[str, str]]:
-    """Return (queue manager, name) of all objects of one kind."""
-
     def read() -> set[tuple[str, str]]:
         columns = (c.QMGR, c.OBJECT)
         return set(

@@ -12,13 +12,7 @@ from typing import NamedTuple
 
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    STATUS_TIERS,
-    ChannelType,
-    PlanKind,
-    QmType,
-    Reason,
-)
+from clwl_spark.mq.vocabulary import STATUS_TIERS, ChannelType, PlanKind, QmType, Reason
 from clwl_spark.routing.paths.model import (
     Ending,
     Hop,
@@ -57,7 +51,6 @@ class RepositoryProblem(NamedTuple):
 
 
 def repository_receivers(snapshot: Snapshot) -> list[Row]:
-    """Return the CLUSRCVRs of the full repositories of all clusters."""
     return snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
 
 

@@ -54,7 +54,6 @@ def _first_member(network: Network, qmgr: str, name: str) -> str:
 
 
 def _is_group_copy(queue: Row) -> bool:
-    """Return whether a queue is one member's copy of a definition of its queue-sharing group."""
     return queue.get(c.QSGDISP) in (GROUP, COPY)
 
 

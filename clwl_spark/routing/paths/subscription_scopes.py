@@ -21,8 +21,6 @@ from clwl_spark.tables import columns as c
 
 @dataclass(frozen=True, slots=True)
 class ExcludedSubscription:
-    """A subscription that gets no copy. `row` is the topic or subscription that sets the scope."""
-
     subscription: Subscription
     row: Row
     why: str
@@ -39,7 +37,6 @@ class ExcludedSubscription:
         return f"{self.name} gets no copy, because {self.why}"
 
     def to_json(self) -> Row:
-        """Return an item of the JSON key `excluded_subscriptions`."""
         return {**asdict(self.subscription), "why": self.why, "fix": self.fix}
 
 
@@ -67,7 +64,6 @@ def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscriptio
 
 
 def _uses_qmgr_scope(network: Network) -> bool:
-    """Return whether any topic or subscription of the snapshot has a scope of QMGR."""
     scopes = ((TOPICS, c.PUB_SCOPE), (TOPICS, c.SUB_SCOPE), (SUBSCRIPTIONS, c.SUB_SCOPE))
     return any(
         network.snapshot.lookup(table, column, [Reach.QMGR.value]) for table, column in scopes
@@ -119,7 +115,6 @@ def _topic_with_qmgr_scope(network: Network, arrival: Arrival, column: str) -> R
 def _excluded_by_topic(
     subscription: Subscription, topic: Row, keyword: str
 ) -> ExcludedSubscription:
-    """Explain that a topic's PUBSCOPE or SUBSCOPE (`keyword`) excludes a subscription."""
     name = topic[c.TOPIC]
     host = topic[c.QMGR]
     why = f"{commands.parameter('TOPIC', name)} on {host} has {keyword}(QMGR)"

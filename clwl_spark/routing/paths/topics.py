@@ -7,12 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import accumulate
 
-from clwl_spark.mq.vocabulary import (
-    ClusterRoute,
-    Disposition,
-    PlanKind,
-    Reach,
-)
+from clwl_spark.mq.vocabulary import ClusterRoute, Disposition, PlanKind, Reach
 from clwl_spark.routing.paths.model import Ending, Hop, unknown_ending
 from clwl_spark.routing.paths.network import Network, capture_advice
 from clwl_spark.routing.paths.queues import Fallback, channel_fallback, queue_rejection
@@ -124,7 +119,6 @@ def _model_rejection(
 
 
 def _durable_model_queue(network: Network, arrival: Arrival) -> str:
-    """Return the MDURMDL that a topic string inherits."""
     for topic in topics_above(network, arrival):
         if model := network.attribute(topic[c.QMGR], "topic", topic[c.TOPIC], "MDURMDL"):
             return model

@@ -38,7 +38,6 @@ class Assessment:
         return f"{self.verdict.upper()}: {self.summary}"
 
     def to_json(self) -> Row:
-        """Return the verdict, its reason and its assumptions, for a command's JSON output."""
         return {
             "verdict": self.verdict.value,
             "verdict_text": self.summary,
@@ -75,7 +74,6 @@ def describe_assumptions(flows: Iterable[Flow]) -> str:
 
 
 def describe_dynamic_queues(endings: Iterable[Ending]) -> str:
-    """Return the sentence that these endings' dynamic queues are assumed to exist, or ''."""
     names = join_names({ending.queue for ending in endings if ending.is_on_dynamic_queue})
     if not names:
         return ""
@@ -121,12 +119,10 @@ def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessme
 
 
 def percent(share: float) -> str:
-    """Format a fraction as a percentage with at most one decimal."""
     return f"{share:.1%}".replace(".0%", "%")
 
 
 def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
-    """Describe the worst delivery problem, and what percentage of the `subject` it affects."""
     worst, worst_share = rank_endings(endings)[0]
     if worst.is_unknown:
         return f"cannot confirm that the {subject} arrive: {worst.detail}."
@@ -142,7 +138,6 @@ def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
 
 
 def _describe_arrival(flow: Flow) -> str:
-    """Return the clause that says where the messages of a successful put arrive."""
     arrived = [ending for ending in flow.endings if ending.has_arrived]
     if not arrived:
         return "the publication is accepted, but no subscription in the snapshot receives it"

@@ -128,7 +128,6 @@ def _strongly_connected_groups(transitions: Transitions) -> list[list[int]]:
 
 
 def _reachable_hops(transitions: Transitions, start: int) -> frozenset[int]:
-    """Return a hop, and those that it leads to."""
     reached = {start}
     waiting = [start]
     while waiting:
@@ -139,7 +138,6 @@ def _reachable_hops(transitions: Transitions, start: int) -> frozenset[int]:
 
 
 def _shortest_cycle(transitions: Transitions, start: int) -> tuple[int, ...]:
-    """Return the hops on a shortest path from a hop back to itself."""
     waiting: deque[tuple[int, ...]] = deque([(start,)])
     seen: set[int] = set()
     while waiting:

@@ -21,13 +21,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
-from clwl_spark.mq.vocabulary import (
-    SCTQ,
-    ChannelType,
-    DefaultTransmissionQueue,
-    QueueType,
-    Usage,
-)
+from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import (
@@ -125,7 +119,6 @@ def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataF
 
 
 def transmission_queues(sender: Mapping[str, Any]) -> TransmissionQueues:
-    """Build a sender's `TransmissionQueues` from its row of DEFCLXQ, CLCHNAMEs and XMITQs."""
     definitions = sender.get(DEFINITIONS) or ()
     statuses = sender.get(CURRENT) or ()
     return TransmissionQueues(
@@ -176,7 +169,7 @@ def build_facts_from_frames(
     for group in sender_groups(to_arrow(plans.select(c.QMGR, *PLAN_COLUMNS))):
         routes = to_arrow(where_in(survivors, c.PLAN_ID, group[c.PLAN_ID].to_pylist()))
         documents.append(build_facts(group, routes, tables, by_factor=by_factor))
-    return frame_from_arrow(plans.sparkSession, pa.concat_tables(documents).combine_chunks())
+    return frame_from_arrow(plans.sparkSession, pa.concat_tables(documents))
 
 
 def sender_groups(plans: pa.Table) -> Iterator[pa.Table]:
@@ -254,7 +247,6 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
 
 
 def _distinct_channels(*used: pa.Table) -> pa.Table:
-    """Return the distinct (qmgr, remote_qmgr, channel) in Arrow tables of cluster routes."""
     channels = pa.concat_tables(
         routes.select([c.QMGR, c.DEST_QMGR, c.CHANNEL])
         .rename_columns(_CHANNEL.names)
@@ -308,13 +300,11 @@ def _narrow_to_senders(table: _Table, senders: pa.Table) -> _Table:
 
 
 def _dataset_if_at_hand(table: _Table) -> _Table:
-    """Convert a DataFrame to a dataset if that needs no query."""
     rows = rows_at_hand(table) if isinstance(table, DataFrame) else None
     return table if rows is None else ds.dataset(rows)
 
 
 def _collect_dataset(table: DataFrame, columns: Sequence[str]) -> ds.Dataset:
-    """Collect some columns of a DataFrame to the driver as an Arrow dataset."""
     return ds.dataset(to_arrow(table.select(*columns)))
 
 
@@ -375,7 +365,6 @@ def _rows_by_queue(rows: Rows) -> dict[tuple[str, str, str], Rows]:
 def disabled_queues(
     senders: pa.Table, topology: Mapping[str, _Table]
 ) -> dict[tuple[str, str], list[str]]:
-    """List the put-disabled QLOCALs of each (snapshot_id, qmgr) in `senders`."""
     if not senders.num_rows:
         return {}
     # First find the names that any row shows as disabled, then read all rows of those queues.
@@ -465,14 +454,12 @@ def _semi_join(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
 
 
 def _columns_by_qmgr(rows: pa.Table, names: Sequence[str]) -> dict[str, Columns]:
-    """Split a table by queue manager into NumPy columns."""
     return {qmgr: columns for (qmgr,), columns in _columns_by_key(rows, [c.QMGR], names).items()}
 
 
 def _columns_by_key(
     rows: pa.Table, by: Sequence[str], names: Sequence[str]
 ) -> dict[tuple[str, ...], Columns]:
-    """Split a table by some key columns into NumPy columns."""
     numbered = rows.select(by).append_column("row", pa.array(np.arange(rows.num_rows)))
     groups = numbered.group_by(by, use_threads=False).aggregate([("row", "list")])
     indexes = groups["row_list"].combine_chunks()

@@ -13,21 +13,10 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import current_xmitq
-from clwl_spark.mq.vocabulary import (
-    FailedStep,
-    ObjectType,
-    PlanKind,
-    Reason,
-    StreamQuality,
-    Usage,
-)
+from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Reason, StreamQuality, Usage
 from clwl_spark.routing.planning.facts import add_sender_attributes, transmission_queues
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
-from clwl_spark.snapshots.views import (
-    VIEW_KEY,
-    VIEWER,
-    TopologyFrames,
-)
+from clwl_spark.snapshots.views import VIEW_KEY, VIEWER, TopologyFrames
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import columns as c
 
@@ -134,7 +123,6 @@ def with_failed_copies(
 
 
 def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
-    """Mark the candidate routes that match `failing` with its reason code and failed object."""
     key = [name for name in failing.columns if name in candidates.columns]
     marks = {
         c.PUT_REASON: F.coalesce("fails", c.PUT_REASON),
@@ -144,7 +132,6 @@ def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
 
 
 def set_where(rows: DataFrame, condition: Column, values: Mapping[str, Column]) -> DataFrame:
-    """Give some columns new values in the rows that meet a condition."""
     return rows.withColumns(
         {name: F.when(condition, value).otherwise(F.col(name)) for name, value in values.items()}
     )

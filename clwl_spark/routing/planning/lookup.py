@@ -11,12 +11,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.mq.vocabulary import (
-    FailedStep,
-    ObjectType,
-    PlanKind,
-    Reason,
-)
+from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Reason
 from clwl_spark.routing.planning.candidates import (
     build_candidates,
     qmgr_instances,
@@ -70,7 +65,6 @@ class LookupContext:
     dynamic_prefixes: tuple[str, ...]
 
     def channels(self, senders: DataFrame, targets: DataFrame) -> DataFrame:
-        """Return the CLUSRCVRs of `targets` that each sending queue manager sees, with status."""
         in_view = channels_after_first_open(senders, self.topology, targets)
         return self.materialize(with_channel_status(in_view, self.topology, targets))
 
@@ -95,7 +89,6 @@ class LookupResult:
 
 
 def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult:
-    """Resolve the names of puts to queues, and list their candidate routes."""
     materialize = context.materialize
     queues = materialize(_resolve_queue_requests(requests, context))
     instances = materialize(_list_instances(queues, context))
@@ -146,8 +139,6 @@ def _with_topic_aliases(
 
 
 def _list_instances(queues: DataFrame, context: LookupContext) -> DataFrame:
-    """List the destinations of the puts that resolve to a cluster queue or a queue manager."""
-
     def of_kind(kind: PlanKind) -> DataFrame:
         return queues.where(F.col(c.KIND) == kind.value).drop(c.KIND)
 
@@ -160,7 +151,6 @@ def _list_instances(queues: DataFrame, context: LookupContext) -> DataFrame:
 
 
 def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult:
-    """Match publications with their topic objects, and list their candidate routes."""
     topology = context.topology
     materialize = context.materialize
     publishers = requests.select(*VIEW_KEY).distinct()
@@ -194,7 +184,6 @@ def _first_open_plans(instances: DataFrame, channels: DataFrame) -> DataFrame:
 
 
 def _resolve_queue_requests(requests: DataFrame, context: LookupContext) -> DataFrame:
-    """Add the result of MQ's name resolution to each distinct put to a queue."""
     names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
     resolved = resolve_names(
         names, context.senders, context.topology, context.materialize, context.dynamic_prefixes

@@ -189,7 +189,6 @@ class TopicClasses:
                 yield character, _Prefix(prefix.state, level, positions)
 
     def _after(self, state: _State, level: str) -> _State:
-        """Return the state after one more level."""
         steps = self._steps_from(state)
         return steps.get(level, steps[OTHER_LEVEL])
 
@@ -338,7 +337,6 @@ class NameClasses:
         return placeholder
 
     def _profiles_for(self, name: str) -> list[str]:
-        """List the generic authority profiles that match a name."""
         qualifier, _, _ = name.partition(".")
         return [
             profile
@@ -366,7 +364,6 @@ def mentioned_names(source: TableSource, snapshots: Collection[str], table: str)
 
 
 def _matching_patterns(char_patterns: Iterable[str], topic: str) -> frozenset[str]:
-    """Return the WSCHEMA(CHAR) patterns that match a topic string."""
     schema = WildcardSchema.CHAR.value
     return frozenset(pattern for pattern in char_patterns if topic_matches(pattern, schema, topic))
 

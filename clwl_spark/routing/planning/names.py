@@ -71,7 +71,6 @@ _FLAGS: Final = frozenset({"shared", c.PUT_ENABLED})
 
 
 def _list_of_structs(*columns: str) -> pa.DataType:
-    """Return the Arrow type of a list of structs with these string and Boolean fields."""
     fields = [(name, pa.bool_() if name in _FLAGS else pa.string()) for name in columns]
     return pa.list_(pa.struct(fields))
 
@@ -157,7 +156,6 @@ def _with_topics(
 
 
 def sender_settings(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return each sender's name resolution attributes and its queue-sharing group's members."""
     names = (*VIEW_KEY, c.DEFXMITQ, c.QSGNAME, c.SQQMNAME, c.IGQ, c.QUEUES_COMPLETE)
     if not has_row(topology.queue_managers, lambda col: col(c.QSGNAME) != ""):
         return senders.select(*names, F.lit(None).cast("array<string>").alias(_MEMBERS))
@@ -293,7 +291,6 @@ def _queue_definition(row: Row) -> QueueDefinition:
 
 
 def _resolve_sender(sender: Row, prefixes: Sequence[str]) -> Iterator[tuple[Any, ...]]:
-    """Resolve the names that one queue manager opens, and yield a row of _ARROW_SCHEMA for each."""
     view = QmgrView(
         qmgr=sender[VIEWER],
         definitions={row[NAME]: _queue_definition(row) for row in sender["definitions"] or ()},

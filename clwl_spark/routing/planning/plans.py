@@ -19,14 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, rules_after_put_enabled
-from clwl_spark.mq.vocabulary import (
-    Algorithm,
-    FailedStep,
-    ObjectType,
-    PlanKind,
-    Reason,
-    Via,
-)
+from clwl_spark.mq.vocabulary import Algorithm, FailedStep, ObjectType, PlanKind, Reason, Via
 from clwl_spark.routing.planning.failing_routes import (
     fail_on_disabled_xmitqs,
     is_put_disabled_xmitq,
@@ -160,7 +153,6 @@ class Planner:
     materialize: Materialize = keep_lazy
 
     def plan(self, requests: DataFrame, object_types: Collection[str] = tuple(ObjectType)) -> Plans:
-        """Plan each request: resolve its name, list its candidates, and apply the rules."""
         return self.finish(self.draft(requests, object_types))
 
     def draft(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:

@@ -26,8 +26,6 @@ PUT: Final = "PUT"
 
 
 class PutPermission(NamedTuple):
-    """Whether a principal or group may put to a queue, and the profile that decides it."""
-
     qmgr: str
     entity_type: str
     entity: str

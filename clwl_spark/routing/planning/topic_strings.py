@@ -81,7 +81,6 @@ def ancestors(topic: Column) -> Column:
 
 @lru_cache(maxsize=1024)
 def _compile_char_pattern(pattern: str) -> re.Pattern[str]:
-    """Compile a WSCHEMA(CHAR) pattern into a regular expression."""
     parts = (_CHARACTERS.get(character) or re.escape(character) for character in pattern)
     return re.compile("".join(parts), re.DOTALL)
 

@@ -59,7 +59,6 @@ def join_visible_topics(
 
 
 def topics_above(strings: DataFrame, senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Find the topic objects that a queue manager sees at and above each topic string."""
     above = F.array_distinct(F.concat(ancestors(F.col(STRING)), F.array(F.lit(""))))
     return join_visible_topics(
         strings.withColumn(c.TOPICSTR, F.explode(above)), senders, topology, c.TOPICSTR
@@ -155,7 +154,6 @@ def inherited_scopes(
 def scopes_with_origin(
     strings: DataFrame, senders: DataFrame, topology: TopologyFrames, scope: str
 ) -> DataFrame:
-    """Find each topic string's inherited PUBSCOPE or SUBSCOPE, and the topic that sets it."""
     topics = topics_above(strings, senders, topology).withColumn(REACH, F.col(scope))
     topics = topics.where(F.col(REACH).isin(*_SCOPES) & (F.col(c.TOPICSTR) != ""))
     # The nearest topic has the longest topic string.
@@ -242,7 +240,6 @@ def receiving_subscriptions(
 def _qmgrs_with_subscribers(
     reached: DataFrame, topology: TopologyFrames, materialize: Materialize
 ) -> DataFrame:
-    """Find the queue managers with a user subscription of scope ALL for each publication."""
     users = _user_subscriptions(topology).distinct()
     matches = _match_with_scopes(reached.drop(VIEWER), users, topology, materialize)
     return matches.where(F.col(REACH) == Reach.ALL.value).select(c.PLAN_ID, c.QMGR).distinct()

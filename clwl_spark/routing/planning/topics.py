@@ -305,5 +305,4 @@ def _copy_receivers(
 
 
 def _is_topic_host() -> Column:
-    """True for the rows of cluster topics with CLROUTE(TOPICHOST)."""
     return F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value

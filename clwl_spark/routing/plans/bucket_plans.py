@@ -108,12 +108,10 @@ class SnapshotSchedule:
     since: NDArray[np.int64]
 
     def indexes_at(self, put_time: NDArray[np.int64]) -> NDArray[np.int32]:
-        """Return the index of the snapshot in force at each put_time."""
         indexes = np.searchsorted(self.since, put_time, side="right") - 1
         return indexes.astype(np.int32)
 
     def names_at(self, put_time: NDArray[np.int64]) -> pa.DictionaryArray:
-        """Return the name of the snapshot in force at each put_time."""
         indexes, codes = np.unique(self.indexes_at(put_time), return_inverse=True)
         names = self.names.take(pa.array(indexes))
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
@@ -283,7 +281,6 @@ class BucketPlans:
         return rows
 
     def channels_of(self, sender: int) -> list[tuple[str, str]]:
-        """Return the (dest_qmgr, channel) of a sender's routes, in order of channel number."""
         first, end = self.first_channel[sender : sender + 2]
         return self.channels[first:end]
 
@@ -579,22 +576,18 @@ def _channel_names(
 
 
 def _attributes_by_snapshot(document: Mapping[str, Any]) -> dict[str, Row]:
-    """Return a sender's own attributes, such as CLWLMRUC and DEFCLXQ, in each of its snapshots."""
     return {row[c.SNAPSHOT_ID]: row for row in document.get(SENDERS) or ()}
 
 
 def _disabled_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, frozenset[str]]:
-    """Return a sender's put-disabled local queues in each snapshot."""
     return {name: frozenset(row.get(DISABLED) or ()) for name, row in attributes.items()}
 
 
 def _queues_by_snapshot(attributes: Mapping[str, Row]) -> dict[str, TransmissionQueues]:
-    """Return a sender's transmission queues in each snapshot."""
     return {snapshot_id: _transmission_queues(row) for snapshot_id, row in attributes.items()}
 
 
 def _transmission_queues(attributes: Row) -> TransmissionQueues:
-    """Build a sender's `TransmissionQueues` from its JSON of DEFCLXQ, CLCHNAMEs and XMITQs."""
     definitions = attributes.get(DEFINITIONS) or ()
     current = attributes.get(CURRENT) or dict.fromkeys(CURRENT_COLUMNS, ())
     channels = zip(current[c.CHANNEL], current[c.REMOTE_QMGR], strict=True)

@@ -47,7 +47,6 @@ def by_class(snapshot: Snapshot, rules: RuleSet) -> Collect:
 
 
 def added_names(snapshot: Snapshot, changed: Snapshot) -> dict[str, pa.Table]:
-    """Return, by table, the `mentioned_names` that a change adds to a snapshot."""
     added = {}
     for table, columns in NAMING_COLUMNS.items():
         old = mentioned_names(snapshot, [snapshot.snapshot_id], table)

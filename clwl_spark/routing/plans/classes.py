@@ -107,7 +107,6 @@ class DistinctPuts(NamedTuple):
 
 
 def requests_in(rows: pa.Table) -> Iterator[Request]:
-    """Iterate over the request in each row of a table."""
     return map(Request._make, as_tuples(rows.select(REQUEST)))
 
 
@@ -540,6 +539,5 @@ def with_copies(
 
 
 def counted_requests(requests: Collection[Request]) -> pa.Table:
-    """Build a table of distinct puts for `combine_puts`."""
     rows = table_from_tuples(list(requests), REQUEST_SCHEMA)
     return rows.append_column(COUNT, pa.repeat(1, rows.num_rows))

@@ -28,11 +28,7 @@ from clwl_spark.routing.planning.facts import (
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions, with_values
-from clwl_spark.routing.plans.plan_timelines import (
-    PlanChange,
-    PlanTimelines,
-    candidate_channels,
-)
+from clwl_spark.routing.plans.plan_timelines import PlanChange, PlanTimelines, candidate_channels
 from clwl_spark.routing.state import encode_availability
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
@@ -43,13 +39,7 @@ from clwl_spark.spark.conf import INTERPRETED_REQUESTS, interpreting
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import (
-    BALANCE_HISTORY,
-    ROUTE_CANDIDATES,
-    ROUTE_PLANS,
-    RUNS,
-    SNAPSHOT_RESETS,
-)
+from clwl_spark.tables import BALANCE_HISTORY, ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 
 _CHOSEN: Final = (c.QMGR, c.DEST_QMGR, c.CHANNEL)
@@ -219,7 +209,6 @@ class InMemoryPlans:
         self._timelines = PlanTimelines(self.tables, ())
 
     def export(self) -> CachedPlans:
-        """Return the contents of the cache, for `restore`."""
         tables = {name: self.tables.in_memory(name) for name in _PRIVATE_TABLES}
         return CachedPlans(tables, dict(self._available))
 
@@ -229,7 +218,6 @@ class InMemoryPlans:
         self._available.update(cached.available)
 
     def make(self, requests: Mapping[int, Request], refs: Sequence[SnapshotRef]) -> PlanMaker:
-        """Create and cache the missing plans."""
         spark = self.tables.spark
         maker = PlanMaker(self.tables, refs, self.rule_set)
         # Timelines cache the statuses that they read, so keep them while the snapshots stay.
@@ -254,7 +242,6 @@ class InMemoryPlans:
         return {*requests, *(step.to for step in steps)}
 
     def unplanned(self, requests: Iterable[Request]) -> list[Request]:
-        """Return the requests that have no plan yet."""
         planned_ids = self._plan_ids()
         return [request for request in requests if spark_hash(request) not in planned_ids]
 
@@ -318,7 +305,6 @@ class InMemoryPlans:
     def _read_available_channels(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
     ) -> dict[tuple[str, str], pa.Array]:
-        """Return the hashes of the available channels, by (snapshot_id, sender)."""
         spark = self.tables.spark
         snapshot_ids = [ref.snapshot_id for ref in refs]
         pairs = [(snapshot_id, sender) for snapshot_id in snapshot_ids for sender in senders]

@@ -63,13 +63,7 @@ from clwl_spark.spark.materialize import (
     checkpoint,
     materializer_for,
 )
-from clwl_spark.tables import (
-    ROUTE_CANDIDATES,
-    ROUTE_PLANS,
-    RUNS,
-    SNAPSHOT_RESETS,
-    SNAPSHOTS,
-)
+from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS, RUNS, SNAPSHOT_RESETS, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import DYNAMIC_PREFIXES
 from clwl_spark.version import __version__
@@ -180,7 +174,6 @@ class PlanMaker:
         self.timelines = PlanTimelines(source, refs)
 
     def make(self, requests: Mapping[int, Request]) -> None:
-        """Create and store the missing plans. `requests` are by plan ID."""
         new = self._unplanned(requests)
         self._record_resets(requests.values())
         if not self._reuse_previous_plans(new):
@@ -251,14 +244,12 @@ class PlanMaker:
         self._source.add_rows(table, rows)
 
     def _have_same_content(self, later: str, earlier: str) -> bool:
-        """Return whether two snapshots have the same content. The result is cached."""
         if (later, earlier) not in self._same_content:
             topology = self.topology([earlier, later])
             self._same_content[later, earlier] = is_same_content(topology, earlier, later)
         return self._same_content[later, earlier]
 
     def _request_frame(self, requests: Mapping[int, Request]) -> DataFrame:
-        """Build a DataFrame of requests with their plan IDs."""
         rows = ((plan_id, *request) for plan_id, request in requests.items())
         return frame_from_rows(self._source.spark, rows, REQUESTS)
 
@@ -322,7 +313,6 @@ class PlanMaker:
         self._record_topology_resets(newest_reached)
 
     def _record_status_resets(self, senders: Collection[str]) -> None:
-        """Store the missing resets of the snapshots in which the senders' channels recover."""
         by_head = {
             head: [recovery for recovery in timeline.recoveries() if recovery.qmgr in senders]
             for head, timeline in self.timelines.by_head.items()
@@ -432,12 +422,10 @@ class PlanMaker:
 
     @cached_property
     def _snapshot_indexes(self) -> dict[str, int]:
-        """Map each snapshot's name to its position in order of validity."""
         return {ref.snapshot_id: index for index, ref in enumerate(self._refs)}
 
 
 def id_collision_error(plan_id: int) -> LakeStateError:
-    """Build the error for two different puts that hash to the same plan ID."""
     return LakeStateError(
         f"internal error: two different kinds of put share plan_id {plan_id}. Please report this "
         "as a bug"

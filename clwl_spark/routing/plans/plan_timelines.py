@@ -89,7 +89,6 @@ class PlanTimeline:
     def steps(
         self, plan_id: int, request: Request, channels: Iterable[RemoteChannel]
     ) -> Iterator[PlanChange]:
-        """Yield a step for each time at which the statuses of a plan's `channels` change."""
         histories = self.statuses.get(request.qmgr, {})
         current: dict[RemoteChannel, str] = {}
         changes: dict[int, dict[RemoteChannel, str]] = defaultdict(dict)
@@ -112,7 +111,6 @@ class PlanTimeline:
                 index_in_force = first_index
 
     def recoveries(self) -> Iterator[Recovery]:
-        """Yield each snapshot in which some of a sender's channels become available again."""
         recovered: dict[tuple[str, int], set[RemoteChannel]] = defaultdict(set)
         for qmgr, histories in self.statuses.items():
             for channel, history in histories.items():
@@ -155,8 +153,6 @@ class _StatusRow(NamedTuple):
 
 @dataclass(frozen=True)
 class PlanTimelines:
-    """The timelines among the snapshots of a run."""
-
     lake: TableSource
     refs: Sequence[SnapshotRef]
 
@@ -202,7 +198,6 @@ class PlanTimelines:
         return steps
 
     def _read_changes(self) -> dict[str, list[_StatusRow]]:
-        """Read the `channel_status` rows that each snapshot adds, changes or removes."""
         changes = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, list(self.heads))
         by_snapshot: dict[str, list[_StatusRow]] = defaultdict(list)
         for change in changes.filter(pc.field(c.TABLE) == CHANNEL_STATUS.name).to_pylist():
@@ -214,7 +209,6 @@ class PlanTimelines:
     def _read_head_statuses(
         self, channels: Collection[tuple[str, str]]
     ) -> defaultdict[str, list[_StatusRow]]:
-        """Read each head's status rows for some (queue manager, channel name)."""
         by_head: defaultdict[str, list[_StatusRow]] = defaultdict(list)
         if not channels:
             return by_head
@@ -232,7 +226,6 @@ class PlanTimelines:
 def candidate_channels(
     source: TableSource, plan_ids: Iterable[int]
 ) -> dict[int, set[RemoteChannel]]:
-    """Read the channels of stored plans' candidates, by plan ID."""
     names = (c.PLAN_ID, c.DEST_QMGR, c.CHANNEL)
     candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(plan_ids), names=names)
     channels: dict[int, set[RemoteChannel]] = defaultdict(set)
@@ -257,7 +250,6 @@ class _ChannelInstances:
         self._statuses: dict[_SeenChannel, dict[tuple[str, str], str]] = defaultdict(dict)
 
     def apply(self, rows: Iterable[_StatusRow]) -> None:
-        """Set or remove the status of each row's instance."""
         for row in rows:
             if row.seen_channel is None:
                 continue

@@ -49,7 +49,6 @@ class StatusChange(NamedTuple):
 
     @property
     def subjects(self) -> tuple[Subject, ...]:
-        """Every `Subject` that selects this row."""
         return (
             ANY_STATUS,
             ("table", self.table),
@@ -109,7 +108,6 @@ class SnapshotPaths:
 
     @cached_property
     def heads(self) -> Mapping[str, str]:
-        """The `timeline_heads` of the source."""
         has_catalog = self._source.exists(SNAPSHOTS.name)
         return timeline_heads(snapshot_catalog(self._source).refs if has_catalog else ())
 

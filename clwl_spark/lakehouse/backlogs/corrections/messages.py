@@ -66,13 +66,7 @@ from clwl_spark.tables.backlogs import (
     Part,
 )
 from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
-from clwl_spark.tables.hops import (
-    CLASS_ID,
-    ENDING_ID,
-    FIRST_PLAN_ID,
-    HAPPENS,
-    HOP,
-)
+from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HAPPENS, HOP
 from clwl_spark.tables.timestamps import DAY, MINUTE
 
 _KEY: Final = "message_key"
@@ -311,7 +305,6 @@ def _predicted_messages(
 
 
 def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:
-    """Collect the messages' groups, each with its predicted path."""
     sums = messages.groupBy(_GROUP, *_GROUPED_BY).agg(
         F.count(_GROUP).alias("count"), F.max(c.MSG_LENGTH).alias("longest")
     )

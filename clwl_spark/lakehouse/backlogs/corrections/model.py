@@ -218,7 +218,6 @@ class Path:
         return tuple(facts)
 
     def sends_like(self, put: RecordedPut) -> bool:
-        """Return whether the route can be the one that MQ chose for a put."""
         # An alias or a dead letter does not show a choice, so it contradicts no route.
         if put.dest not in self.hosts or put.dead_letter_queue:
             return True

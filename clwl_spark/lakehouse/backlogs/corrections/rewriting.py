@@ -286,7 +286,6 @@ def _recorded_ending(
 
 
 def put_of(hop: Row) -> Put:
-    """Return the put that a hop makes."""
     via = hop[c.VIA] or Via.LOCAL.value
     return Put(hop[AT_QMGR], hop[c.OBJECT_NAME], hop[c.OBJECT_QMGR], via, hop[c.OBJECT_TYPE])
 

@@ -9,10 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from clwl_spark.lakehouse.backlogs.corrections.model import Crossing, Path
-from clwl_spark.lakehouse.backlogs.corrections.rewriting import (
-    predicted_endings,
-    put_of,
-)
+from clwl_spark.lakehouse.backlogs.corrections.rewriting import predicted_endings, put_of
 from clwl_spark.lakehouse.backlogs.rows import (
     ENDINGS,
     ending_row,

@@ -83,12 +83,10 @@ class Sides:
 
     @property
     def before(self) -> SnapshotFrames:
-        """The configuration tables before the change, as DataFrames by name."""
         return configuration_tables(self.original, self.original.snapshot_id)
 
     @property
     def after(self) -> SnapshotFrames:
-        """The configuration tables after the change, as DataFrames by name."""
         return configuration_tables(self.changed, self.changed.snapshot_id)
 
 
@@ -310,7 +308,6 @@ def outline_of(snapshot: Snapshot, changes: Sequence[Change]) -> SnapshotOutline
 
 
 def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
-    """List a snapshot's queue managers, object owners, clusters and message channels."""
     owners: dict[tuple[str, str], set[str]] = defaultdict(set)
     for table, (kind, column) in _KIND_AND_NAME_COLUMN.items():
         for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):

@@ -108,13 +108,11 @@ def _with_owners_rows_updated(
 
 
 def _owner_definitions(snapshot: Snapshot, table: str) -> pa.Table:
-    """Return a table's definitions read from their own queue manager, not from a repository."""
     rows = snapshot.select(table, lambda col: col(c.OBSERVER) == DEFAULT_OBSERVER)
     return rows.filter(pc.invert(pc.ends_with(rows[c.SOURCE].fill_null(""), SHOWS_IT)))
 
 
 def _has_all_objects(network: Network, table: str, qmgr: str) -> bool:
-    """Return whether the snapshot has all queues, channels or topics of a queue manager."""
     if table == "queues":
         return network.has_all_queues(qmgr)
     subject = "CHANNEL" if table == CLUSTER_CHANNELS.name else "TOPIC"
@@ -242,7 +240,6 @@ def _names_asked_for(
 
 
 def _definitions_by_key(table: str, rows: list[Row]) -> _Definitions:
-    """Map each MQ object's key to its definition, or else to its owner's DISPLAY row."""
     displayed = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == row[c.QMGR]}
     defined = {_object_key(table, row): row for row in rows if row[c.OBSERVER] == DEFAULT_OBSERVER}
     return displayed | defined
@@ -254,7 +251,6 @@ def _view_key(table: str, row: Row) -> tuple[str, _Key]:
 
 
 def _cluster_members(snapshot: Snapshot) -> _Members:
-    """Map each (queue manager, cluster) to whether it is a full repository of that cluster."""
     members: _Members = {}
     columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
     for qmgr, cluster, qmtype in snapshot.distinct(
@@ -277,7 +273,6 @@ def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
 
 
 def _object_key(table: str, row: Row) -> _Key:
-    """Return the key of the MQ object in a row, whichever snapshot or DISPLAY it comes from."""
     return tuple(
         row[column] for column in TABLES[table].keys if column not in (c.SNAPSHOT_ID, c.OBSERVER)
     )

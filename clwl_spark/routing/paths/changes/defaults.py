@@ -8,9 +8,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.snapshots.qmgr_rows import (
-    TABLES_WITH_VIEWS,
-)
+from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.spark.frames import to_arrow
@@ -121,10 +119,8 @@ def _is_sourceless_definition() -> Column:
 
 
 def _is_own_display() -> Column:
-    """True for rows from a queue manager's DISPLAY output about its own objects."""
     return F.col(c.OBSERVER) == F.col(c.QMGR)
 
 
 def _definition_column(column: str) -> str:
-    """Return the temporary column name for an attribute's defined, not displayed, value."""
     return f"_defined_{column}"

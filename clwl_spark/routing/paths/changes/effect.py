@@ -185,12 +185,10 @@ class Effect:
 
     @property
     def _has_exit(self) -> bool:
-        """Whether routing runs a model of a cluster workload exit."""
         return self.before.rule_set.exit_function is not None
 
     @cached_property
     def _changed_queues(self) -> set[str]:
-        """The names of the queues that the simulated MQ change adds, removes or alters."""
         return {row.versions[0][c.QUEUE] for row in self.rows if row.table == "queues"}
 
     def _may_return(self, flow: Flow) -> bool:

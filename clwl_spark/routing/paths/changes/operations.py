@@ -92,7 +92,6 @@ class _MessageChannelStatuses:
             self._rows[row[c.QMGR], row[c.CHANNEL]].append(row)
 
     def rows(self) -> list[Row]:
-        """Return all status rows as they are now."""
         return list(chain.from_iterable(self._rows.values()))
 
     def apply(self, change: StatusChange) -> None:
@@ -151,8 +150,6 @@ class NothingHitError(InputError):
 
 
 class SenderKey(NamedTuple):
-    """A cluster-sender channel from `qmgr` to `dest`."""
-
     qmgr: str
     channel: str
     dest: str
@@ -306,7 +303,6 @@ def build_change_texts(
 def _set_channel_status(
     change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """Record in `draft` the statuses that a simulated STOP or START CHANNEL leaves."""
     if change.on:
         require_qmgr(change.words, change.on, outline)
     is_message_channel = _set_message_channel(change, outline, draft)
@@ -364,7 +360,6 @@ def _set_message_channel(
 
 
 def channel_command(change: ChannelCommand) -> str:
-    """Format a parsed what-if change as an MQSC START CHANNEL or STOP CHANNEL command."""
     if change.status == "RUNNING":
         return commands.start_channel(change.channel)
     return commands.stop_channel(change.channel, to=change.to, status=change.status)
@@ -445,7 +440,6 @@ def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, own
 
 
 def _chstatus_output(body: str) -> str:
-    """Format attributes as one record of DISPLAY CHSTATUS output."""
     return f"AMQ8417I: Display Channel Status details.\n{indent(body, '   ')}"
 
 

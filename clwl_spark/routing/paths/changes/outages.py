@@ -156,7 +156,6 @@ class Components:
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
-    """Return the names of the queue managers that are down in a set of simulated outages."""
     return frozenset(outage.name for outage in case if outage.part is OutageKind.QMGR)
 
 
@@ -204,7 +203,6 @@ class _CasePaths:
 
     @property
     def affected_names(self) -> set[str]:
-        """The names of the queue managers and channels that the outages affect."""
         channels = {channel for _, channel in (*self.overrides, *self.stopped)}
         return channels | self.down | self.isolated
 

@@ -71,7 +71,6 @@ def _closed_entrance(before: Network, after: Network, connection: Connection) ->
 
 
 def _added_obstacles(before: Network, after: Network, connection: Connection) -> list[Obstacle]:
-    """Return the obstacles that a change adds to a connection, each as a possible one."""
     obstacles = can_start(after, connection).obstacles
     if not obstacles:
         return []

@@ -97,8 +97,6 @@ class ChannelCommand:
 
 @dataclass(frozen=True, slots=True)
 class QmgrDown:
-    """A queue manager that ends."""
-
     words: str
     qmgr: str
 
@@ -247,7 +245,6 @@ def _unknown_channel_keyword(parameters: str) -> str:
 
 
 def _status_after_stop(parameters: str) -> str:
-    """Return the status that STOP CHANNEL leaves, given its parameters."""
     if stated := _STOPPED_AS.search(parameters):
         return stated[1].upper()
     # MQ's default is INACTIVE if QMNAME or CONNAME selects some instances.

@@ -100,14 +100,12 @@ def _xmitq_switches(
 
 
 def _selected_xmitq(network: Network, qmgr: str, channel: str) -> str:
-    """Return the transmission queue that the definitions select for a cluster-sender channel."""
     settings = _xmitq_settings(network).get(qmgr, TransmissionQueues())
     return xmitq_after_next_start(channel, settings)
 
 
 @cached_per_network
 def _xmitq_settings(network: Network) -> dict[str, TransmissionQueues]:
-    """Return DEFCLXQ and the CLCHNAME queues of each queue manager that uses either."""
     snapshot = network.snapshot
     claims = defaultdict(list)
     with_clchname = snapshot.distinct(
@@ -186,7 +184,6 @@ def with_restarted_listeners(before: Snapshot, after: Snapshot) -> Snapshot:
 
 
 def _defined_listeners(snapshot: Snapshot) -> dict[tuple[str, str], Row]:
-    """Map (queue manager, name) to the definition of each listener that has one."""
     stored = snapshot.select(DEFINITIONS.name, lambda col: col(c.KIND) == "listener").to_pylist()
     defined = {(row[c.QMGR], row[c.OBJECT]) for row in stored}
     listeners = as_defined(snapshot.select(LISTENERS.name).to_pylist(), stored)

@@ -93,7 +93,6 @@ def _compare_table(
 
 
 def _row_comparison(table: str) -> RowComparison:
-    """Return the comparer that decides whether a table's row differs between two snapshots."""
     # Unlike `clwl diff`, what-if can change the number of readers.
     return effective_values(table, counts=table == QUEUE_STATUS.name)
 

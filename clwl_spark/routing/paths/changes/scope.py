@@ -87,7 +87,6 @@ class PutScope:
 
 
 def _names_of(kind: str, nodes: Iterable[Node]) -> set[str]:
-    """Return the names of the nodes of one kind."""
     return {name for node_kind, name in nodes if node_kind == kind}
 
 
@@ -183,7 +182,6 @@ def is_implicit_queue(network: Network, qmgr: str, queue: str) -> bool:
 
 @cached_per_network
 def _implicit_queues(network: Network) -> set[tuple[str, str]]:
-    """Return (queue manager, queue) of the dead-letter queues and cluster transmission queues."""
     distinct = network.snapshot.distinct
     return {
         *distinct("queue_managers", (c.QMGR, c.DEADQ)),
@@ -200,7 +198,6 @@ def _qmgrs_with_own_view(network: Network, table: str) -> set[str]:
 def _qmgrs_with_changed_repository_access(
     rows: Sequence[ChangedRow], before: Network, after: Network
 ) -> set[str]:
-    """Return the queue managers that gain or lose contact with their full repositories."""
     full_repositories = before.snapshot.names(
         "cluster_channels", c.QMGR, lambda col: col(c.QMTYPE) == QmType.REPOS.value
     )

@@ -14,9 +14,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.authority import most_specific_profile
 from clwl_spark.mq.syntax import quote_value
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    expanded_authorities,
-)
+from clwl_spark.mq.vocabulary import expanded_authorities
 from clwl_spark.routing.paths.connections.chlauth import (
     NOBODY,
     Entrance,
@@ -207,7 +205,6 @@ def _deciding_records(by_profile: dict[str, Row], queues: Sequence[str]) -> list
 def _authority_obstacle(
     entrance: Entrance, user: str, grant: _Grant, queues: Sequence[str]
 ) -> Obstacle:
-    """Build the warning that a channel's user may lack authority, with the SET AUTHREC to run."""
     qmgr, channel, _ = entrance
     queue = queues[0] if queues else None
     subject = "the queue manager" if queue is None else queue
@@ -254,13 +251,11 @@ def _describe_user_change(network: Network, entrance: Entrance) -> str:
 
 
 def _uses_context(network: Network, entrance: Entrance) -> bool:
-    """Return whether a channel's PUTAUT makes it put as the user of each message."""
     value = network.attribute(entrance.qmgr, "channel", entrance.channel, "PUTAUT")
     return value in ("CTX", "ALTMCA")
 
 
 def _now_uses_context(network: Network, entrance: Entrance) -> bool:
-    """Return whether a change makes an existing channel put as the user of each message."""
     before = network.before
     if not before or not before.channel(entrance.qmgr, entrance.channel):
         return False

@@ -17,12 +17,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.authority import profile_generality
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import (
-    CHLAUTH,
-    CLIENT_CHANNELS,
-    RULE_CONDITIONS,
-    RULE_TYPES,
-)
+from clwl_spark.mq.vocabulary import CHLAUTH, CLIENT_CHANNELS, RULE_CONDITIONS, RULE_TYPES
 from clwl_spark.routing.paths.model import ChannelAnswer, ChannelCheck, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.references import has_all_chlauth_rules
@@ -98,7 +93,6 @@ def _is_chlauth_enabled(network: Network, qmgr: str) -> bool:
 
 
 def matches_pattern(pattern: str, text: str) -> bool:
-    """Return whether a text matches a pattern whose only wildcard is *."""
     return fnmatchcase(text, pattern.replace("[", "[[]").replace("?", "[?]"))
 
 
@@ -160,7 +154,6 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
 
 
 def _inapplicable_rule_types(network: Network, qmgr: str, channel: str) -> set[str]:
-    """Return the types of CHLAUTH rule that cannot decide how a channel is admitted."""
     types = {"BLOCKUSER"}  # MQ applies these later, to the resulting user.
     types.add("QMGRMAP" if is_client_channel(network, qmgr, channel) else "USERMAP")
     if network.cipher(network.channel(qmgr, channel)) == "":
@@ -179,7 +172,6 @@ def _alternative_conditions(definition: _RuleDefinition) -> list[dict[str, str]]
 def _build_rule(
     definition: _RuleDefinition, conditions: dict[str, str], channel_user: str
 ) -> _Rule:
-    """Return what a rule does to a connection that meets `conditions`."""
     attributes = definition.attributes
     user_source = "NOACCESS" if definition.type == "BLOCKADDR" else attributes.get("USERSRC", "MAP")
     user = unquote_value(attributes.get("MCAUSER", "")) if user_source == "MAP" else channel_user
@@ -213,7 +205,6 @@ def _rule_patterns(rule: _Rule) -> dict[str, str]:
 
 
 def _covers(wider: _Rule, narrower: _Rule) -> bool:
-    """Return whether one CHLAUTH rule matches every connection that another one matches."""
     narrower_patterns = _rule_patterns(narrower)
     return all(
         keyword in narrower_patterns and matches_pattern(pattern, narrower_patterns[keyword])
@@ -222,7 +213,6 @@ def _covers(wider: _Rule, narrower: _Rule) -> bool:
 
 
 def _may_overlap(one: _Rule, other: _Rule) -> bool:
-    """Return whether some connection could match both CHLAUTH rules."""
     patterns = _rule_patterns(one)
     other_patterns = _rule_patterns(other)
     for keyword in patterns.keys() & other_patterns.keys():
@@ -233,7 +223,6 @@ def _may_overlap(one: _Rule, other: _Rule) -> bool:
 
 
 def _addresses_may_overlap(one: str, other: str) -> bool:
-    """Return whether some address could match two ADDRESS patterns."""
     if not _IP_ADDRESS.fullmatch(one) or not _IP_ADDRESS.fullmatch(other):
         return True  # A host name can stand for any address.
     # A range is taken to be the whole octet.
@@ -292,7 +281,6 @@ def check_chlauth(network: Network, entrance: Entrance) -> ChannelCheck:
 def _blocked_obstacle(
     network: Network, entrance: Entrance, rule: _Rule, *, is_certain: bool
 ) -> Obstacle:
-    """Build the report that a CHLAUTH rule blocks a channel, or may do so."""
     qmgr, channel, remote = entrance
     name = rule.row[c.OBJECT]
     verb = "blocks" if is_certain else "may block"

@@ -13,11 +13,7 @@ from clwl_spark.routing.paths.connections.pairs import (
 )
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    CLUSTER_SENDERS,
-    MESSAGE_CHANNELS,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
 
@@ -128,7 +124,6 @@ def _is_unproven_first_address(
 
 @cached_per_network
 def _known_addresses(network: Network, qmgr: str) -> set[Address]:
-    """Return the addresses that a queue manager advertises, or that senders use for it."""
     snapshot = network.snapshot
     receivers = snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     receiver_names = [receiver[c.CHANNEL] for receiver in receivers]

@@ -9,10 +9,7 @@ from clwl_spark.routing.paths.connections.pairs import ChannelPair, parse_addres
 from clwl_spark.routing.paths.connections.triggers import TriggerFault, trigger_fault
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.readers import input_handles
-from clwl_spark.tables import (
-    MESSAGE_CHANNELS,
-    QUEUE_STATUS,
-)
+from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_STATUS
 from clwl_spark.tables import columns as c
 
 
@@ -87,12 +84,10 @@ def _idle_channel_obstacle(ends: ChannelPair, xmitq: str, fault: TriggerFault | 
 
 
 def _display_status(ends: ChannelPair) -> str:
-    """Return the command that shows the status of the sending end, and where to run it."""
     return f"{commands.display('CHSTATUS', ends.connection.channel)} on {ends.connection.qmgr}"
 
 
 def _sender_trigger_fault(ends: ChannelPair) -> TriggerFault | None:
-    """Return why the XMITQ in the sending end's definition may not trigger the channel."""
     xmitq = ends.sender.get(c.XMITQ) or ""
     return trigger_fault(ends.network, ends.connection.qmgr, xmitq, ends.connection.channel)
 

@@ -71,7 +71,6 @@ def check_changed_listener(ends: ChannelPair) -> Iterator[Obstacle]:
 
 
 def _wrong_port_obstacle(ends: ChannelPair) -> Obstacle:
-    """Build the fault of a channel whose partner listens only on other ports."""
     # A firewall can translate the port, unless it used to be the same on this host. If listeners
     # were only removed, runmqlsr may have taken over.
     old = ends.old
@@ -94,7 +93,6 @@ def _wrong_port_obstacle(ends: ChannelPair) -> Obstacle:
 
 
 def _listener_doubt(ends: ChannelPair, listener: Row, text: str, fix: str) -> Obstacle:
-    """Build a warning about a listener of the queue manager that a channel calls."""
     return Obstacle(
         ChannelAnswer.UNKNOWN,
         cause="LISTENER",
@@ -108,12 +106,10 @@ def _listener_doubt(ends: ChannelPair, listener: Row, text: str, fix: str) -> Ob
 
 
 def _display_listeners(ends: ChannelPair) -> str:
-    """Return the command that shows the called queue manager's listeners, and where to run it."""
     return f"{commands.display('LSSTATUS', '*', 'PORT')} on {ends.entrance.qmgr}"
 
 
 def _listener_evidence(ends: ChannelPair) -> tuple[tuple[Row, str], ...]:
-    """Return each listener of the called queue manager, with a description of its port."""
     return tuple(
         (listener, f"listener {listener[c.LISTENER]} has PORT({port})")
         for port, listener in ends.listeners.items()
@@ -121,7 +117,6 @@ def _listener_evidence(ends: ChannelPair) -> tuple[tuple[Row, str], ...]:
 
 
 def _start_listener_advice(listener: Row) -> str:
-    """Return the commands that start a listener now, and with its queue manager in future."""
     start = commands.command("START", "LISTENER", listener[c.LISTENER])
     if starts_with_qmgr(listener):
         return start

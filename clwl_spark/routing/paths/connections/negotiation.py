@@ -44,7 +44,6 @@ def _ciphers(ends: ChannelPair) -> _EndValues:
 
 
 def _ciphers_conflict(one: str, other: str) -> bool:
-    """Return whether two CipherSpecs certainly have no cipher in common."""
     if one == other:
         return False
     if not one or not other:

@@ -13,12 +13,7 @@ from clwl_spark.routing.paths.connections.chlauth import Entrance
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.rows import Row
-from clwl_spark.tables import (
-    CHANNEL_STATUS,
-    CLUSTER_CHANNELS,
-    LISTENERS,
-    MESSAGE_CHANNEL_STATUS,
-)
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, LISTENERS, MESSAGE_CHANNEL_STATUS
 from clwl_spark.tables import columns as c
 
 _DEFAULT_PORT: Final = 1414
@@ -36,7 +31,6 @@ class Address(NamedTuple):
 
     @property
     def is_loopback(self) -> bool:
-        """Whether the host is localhost, under any of its names."""
         return bool(_LOOPBACK.fullmatch(self.host))
 
     @property
@@ -142,12 +136,10 @@ class ChannelPair:
 
     @property
     def hosts(self) -> set[str]:
-        """The hosts in the CONNAME of the channel end that opens the connection."""
         return {address.host for address in self.addresses}
 
     @property
     def ports(self) -> list[int]:
-        """The ports in the CONNAME of the channel end that opens the connection."""
         return [address.port for address in self.addresses]
 
     @property
@@ -179,7 +171,6 @@ class ChannelPair:
     def obstacle(
         self, answer: ChannelAnswer, cause: str, text: str, fix: str, at_fault: Row
     ) -> Obstacle:
-        """Build the report of a fault in one channel definition, with both ends as evidence."""
         # The row at fault is usually one of the two ends, and must not be listed twice.
         rows = {id(row): row for row in (at_fault, self.sender, self.receiver) if row}.values()
         evidence = tuple(

@@ -9,9 +9,7 @@ from clwl_spark.mq import commands
 from clwl_spark.routing.paths.connections.pairs import ChannelPair, address_owner, alter_channel
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.tables import (
-    MESSAGE_CHANNELS,
-)
+from clwl_spark.tables import MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
 RECEIVERS: Final = ("RCVR", "RQSTR")
@@ -43,7 +41,6 @@ def _has_no_conname(ends: ChannelPair) -> bool:
 
 
 def _missing_receiver_obstacles(ends: ChannelPair) -> Iterator[Obstacle]:
-    """Yield a certain or possible fault for a sender channel that has no matching receiver."""
     network = ends.network
     qmgr, channel, dest, _ = ends.connection
     is_linked = (qmgr, ends.sender_or_status.get(c.XMITQ)) in network.links
@@ -77,7 +74,6 @@ def _is_evident_partner(ends: ChannelPair) -> bool:
 
 
 def _no_receiver_obstacle(ends: ChannelPair) -> Obstacle:
-    """Build the fault of a channel whose partner certainly lacks a receiver of its name."""
     network = ends.network
     _, channel, dest, _ = ends.connection
     sender = ends.sender_or_status

@@ -43,7 +43,6 @@ def can_start(network: Network, connection: Connection) -> ChannelCheck:
 
 
 def _can_cluster_sender_start(network: Network, connection: Connection) -> ChannelCheck:
-    """Return whether one member's automatic CLUSSDR can start."""
     # All senders use the CLUSRCVR's attributes, so these are checked only once, without a sender.
     check = can_start(network, connection._replace(qmgr=""))
 

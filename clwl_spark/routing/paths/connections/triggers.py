@@ -39,8 +39,6 @@ def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> Trig
 
 @dataclass(frozen=True, slots=True)
 class _Trigger:
-    """The trigger of a transmission queue, which is meant to start `channel`."""
-
     network: Network
     qmgr: str
     xmitq: str
