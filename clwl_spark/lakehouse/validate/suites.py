@@ -288,7 +288,8 @@ def load_gates(  # noqa: PLR0913
     running = GateScope.OUTCOMES if goes_by_table else scope
     gates_by_scope: dict[GateScope, list[Gate]] = {each: [] for each in GateScope}
     for document, suite in suites:
-        for gate in (*_expectations_in(document, suite), *_rules_in(document, suite)):
+        in_suite: list[Gate] = [*_expectations_in(document, suite), *_rules_in(document, suite)]
+        for gate in in_suite:
             gates_by_scope[_gate_scope(gate, suite, running)].append(gate)
     _require_unique_ids(gates_by_scope[scope])
     turned_off = {name for name, suite in overrides.items() if suite.severities[name] == "off"}

@@ -48,16 +48,18 @@ def validate_snapshots(
     names = [ref.snapshot_id for ref in snapshots.refs] if name is None else [name]
     source = snapshots.source
     gates = options.load_gates(GateScope.TOPOLOGY, has_lake=isinstance(source, Lake))
+    reports = []
     for snapshot_id in names:
         with releasing():
             report = run_snapshot_gates(source, snapshot_id, gates, options)
         options.project.publish(report)
+        reports.append(report)
         if not (report.quarantines or report.broken):
             snapshots.checked.add(snapshot_id)
         if report.failed or report.broken:
             break
-    _log_unevaluated_gates(report, options)
-    return report
+    _log_unevaluated_gates(reports[-1], options)
+    return reports[-1]
 
 
 def check_outcomes(batch: Batch, options: ValidationSettings) -> ValidationReport:

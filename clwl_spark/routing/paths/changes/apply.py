@@ -320,7 +320,7 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
     get_disabled = snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
     return SnapshotOutline(
         qmgrs=snapshot.qmgrs() | snapshot.names("topics", c.QMGR) | {qmgr for qmgr, _ in ends},
-        owners=dict(owners),
+        owners={key: frozenset(names) for key, names in owners.items()},
         clusters=dict(clusters),
         ends=ends,
         unreadable=frozenset(get_disabled),

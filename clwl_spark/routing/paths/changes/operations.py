@@ -6,7 +6,6 @@ would show.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from collections.abc import Set as AbstractSet
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from itertools import chain
@@ -176,10 +175,10 @@ class SnapshotOutline:
     """
 
     qmgrs: frozenset[str]
-    owners: Mapping[tuple[str, str], AbstractSet[str]]
+    owners: Mapping[tuple[str, str], frozenset[str]]
     clusters: Mapping[str, set[str]]
     senders: Mapping[SenderKey, SenderStatus] = field(default_factory=dict)
-    receiving: Mapping[tuple[str, str], AbstractSet[str]] = field(default_factory=dict)
+    receiving: Mapping[tuple[str, str], set[str]] = field(default_factory=dict)
     ends: ChannelEnds = field(default_factory=dict)
     unreadable: frozenset[tuple[str, str]] = frozenset()
 
