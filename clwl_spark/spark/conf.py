@@ -69,10 +69,7 @@ def capabilities(spark: SparkSession) -> Capabilities:
 
 def limit_to_serverless(spark: SparkSession, folder: str) -> None:
     """Limit a session to Databricks serverless features, caching in `folder`; '' undoes it."""
-    if folder:
-        setattr(spark, _FOLDER, folder.rstrip("/"))
-    elif serverless_folder(spark):
-        delattr(spark, _FOLDER)
+    setattr(spark, _FOLDER, folder.rstrip("/"))
 
 
 def serverless_folder(spark: SparkSession) -> str:
@@ -167,19 +164,21 @@ def with_settings(spark: SparkSession, settings: Mapping[str, str | None]) -> It
     try:
         with _CHANGING:
             changed = _LAYERS.setdefault(spark, {})
-            for name in (x for x in settings if allows_setting(spark, x)):
+            for name, value in settings.items():
+                if not allows_setting(spark, name):
+                    continue
                 layers = changed.setdefault(name, {None: None})
                 current = layers[next(reversed(layers))] = spark.conf.get(name, None)
-                layers[block] = settings[name]
-                if settings[name] != current:
-                    _set_or_unset(spark, name, settings[name])
+                layers[block] = value
+                if value != current:
+                    _set_or_unset(spark, name, value)
         yield
     finally:
         with _CHANGING:
-            changed = _LAYERS[spark]
-            for name in [x for x in changed if block in changed[x]]:
-                del changed[name][block]
-                _set_or_unset(spark, name, next(reversed(changed[name].values())))
+            for name, layers in _LAYERS[spark].items():
+                if block in layers:
+                    del layers[block]
+                    _set_or_unset(spark, name, next(reversed(layers.values())))
 
 
 def _set_or_unset(spark: SparkSession, name: str, value: str | None) -> None:

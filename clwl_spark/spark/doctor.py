@@ -97,7 +97,6 @@ def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
 
 
 def healthy(findings: Sequence[Check]) -> bool:
-    """Return whether every required check of `clwl doctor` passed."""
     return all(check.ok for check in findings if check.required)
 
 
@@ -117,7 +116,6 @@ def for_engine(findings: Sequence[Check], engine: str) -> list[Check]:
 
 
 def check_python(version: tuple[int, ...]) -> Check:
-    """Check that Python is new enough."""
     text = ".".join(map(str, version))
     return _check_result("python", text, version >= OLDEST_PYTHON, "install Python 3.11 or newer")
 
@@ -228,12 +226,10 @@ def _first_line(error: Exception) -> str:
 
 
 def _check_result(name: str, finding: str, ok: bool, remedy: str) -> Check:  # noqa: FBT001
-    """Build the result of a `clwl doctor` check, with the remedy only if it failed."""
     return Check(name, ok=ok, found=finding, remedy="" if ok else remedy)
 
 
 def _format_check(check: Check, width: int) -> str:
-    """Format a `clwl doctor` check as one line: ok, FAIL or note, finding and remedy."""
     advice = f" -> {check.remedy}" if check.remedy else ""
     verdict = "ok  " if check.ok else "FAIL" if check.required else "note"
     return f"{verdict} {check.name:<{width}} {check.found}{advice}"

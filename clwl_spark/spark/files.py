@@ -1,10 +1,10 @@
 """Read, write and delete small files and folders through a session's own file systems."""
 
+import re
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any, Final, Literal
 
@@ -21,7 +21,7 @@ from clwl_spark.spark.internals import default_file_system, hadoop_file
 from clwl_spark.spark.java_errors import Py4JError, Py4JJavaError
 from clwl_spark.tables.portable import error_condition
 
-_GLOB: Final = frozenset("{}[]*?\\")
+_GLOB: Final = re.compile(r"[{}\[\]*?\\]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,6 @@ class HadoopPath:
         return [HadoopPath(self.system, x.getPath()) for x in found if x.isFile() and x.getLen()]
 
     def read(self) -> str:
-        """Return the text of a small file."""
         with closing(self.system.open(self.path)) as stream:
             return bytes(stream.readAllBytes()).decode(errors="replace")
 
@@ -76,7 +75,6 @@ class HadoopPath:
         return True
 
     def write_over(self, text: str) -> None:
-        """Overwrite a small file."""
         self._write(text, overwrite=True)
 
     def delete(self) -> None:
@@ -96,7 +94,7 @@ def hadoop_path(spark: SparkSession, location: str) -> HadoopPath | None:
 
 def escape_glob(path: str) -> str:
     """Escape the characters that Spark would read as a pattern in a path."""
-    return "".join(f"\\{x}" if x in _GLOB else x for x in path)
+    return _GLOB.sub(r"\\\g<0>", path)
 
 
 def shares_local_files(spark: SparkSession) -> bool:
@@ -137,7 +135,20 @@ def delete_session_folder(spark: SparkSession, folder: str) -> None:
         return
     if path := hadoop_path(spark, folder):
         path.delete()
-    elif not _run_in_worker(spark, partial(_delete_if_exists, folder.removeprefix("file:"))):
+        return
+
+    def delete_in_worker(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        local = Path(folder.removeprefix("file:"))
+        for _ in batches:
+            was_there = local.is_dir()
+            shutil.rmtree(local, ignore_errors=True)
+            yield pa.record_batch([pa.array([was_there])], ["was_there"])
+
+    if (
+        not spark.range(0, 1, 1, 1)
+        .mapInArrow(delete_in_worker, "was_there boolean")
+        .collect()[0][0]
+    ):
         raise EngineError(
             f"cannot delete {folder}, because the Spark Connect server's Python process "
             "cannot see it. Delete it yourself, and keep the lake in a folder that all "
@@ -156,21 +167,3 @@ def delete_or_warn(spark: SparkSession, folder: str) -> None:
     except (PySparkException, Py4JError):
         why = "these temporary files could not be deleted; you can delete them yourself"
         structlog.get_logger().warning("rows kept", left_in=folder, why=why)
-
-
-def _run_in_worker(spark: SparkSession, ask: Callable[[], bool]) -> bool:
-    """Call a function in one of Spark's Python workers, and return its Boolean result."""
-
-    def answer(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        for _ in batches:
-            yield pa.record_batch([pa.array([ask()])], ["answer"])
-
-    one = spark.range(0, 1, 1, 1).mapInArrow(answer, "answer boolean")
-    return bool(one.collect()[0][0])
-
-
-def _delete_if_exists(folder: str) -> bool:
-    """Delete a local folder, and return whether it existed."""
-    was_there = Path(folder).is_dir()
-    shutil.rmtree(folder, ignore_errors=True)
-    return was_there

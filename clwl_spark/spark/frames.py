@@ -59,7 +59,7 @@ def frame_from_rows(
     types = _parse_ddl(schema) if isinstance(schema, str) else schema
     arrow_schema = to_arrow_schema(types)
     names = arrow_schema.names
-    cells = [_cells_in_order(row, names) for row in rows]
+    cells = [list(map(row.get, names)) if isinstance(row, Mapping) else row for row in rows]
     by_column = zip(*cells, strict=True) if cells else ([] for _ in arrow_schema)
     columns = [pa.array(x, y.type) for x, y in zip(by_column, arrow_schema, strict=True)]
     return frame_from_arrow(spark, pa.table(columns, schema=arrow_schema), types)
@@ -87,18 +87,13 @@ def frame_from_arrow(
     columns = StructType([StructField(x.name, x.dataType, x.nullable) for x in schema])
     if is_embedded(spark) and bare.nbytes > INLINE_BYTES:
         return _frame_from_scratch_file(spark, bare)
-    frame = _inline_for_sail(spark, bare, columns) or create_frame(
-        spark, _without_empty_chunks(bare), columns
-    )
+    frame = _inline_for_sail(spark, bare, columns)
+    if frame is None:
+        batches = [batch for batch in bare.to_batches() if batch.num_rows]
+        filled = pa.Table.from_batches(batches, bare.schema) if batches else bare
+        frame = create_frame(spark, filled, columns)
     set_cached_schema(frame, columns)
     return with_rows(frame, bare) if bare.nbytes <= INLINE_BYTES else frame
-
-
-def _without_empty_chunks(table: pa.Table) -> pa.Table:
-    batches = table.to_batches()
-    if all(x.num_rows for x in batches):
-        return table
-    return pa.Table.from_batches([x for x in batches if x.num_rows], table.schema)
 
 
 def with_rows(frame: DataFrame, rows: pa.Table) -> DataFrame:
@@ -162,7 +157,6 @@ def where_in(frame: DataFrame, column: str, values: Sequence[str] | Sequence[int
 
 
 def where_greatest(rows: pa.Table, column: str) -> pa.Table:
-    """Return the Arrow rows that have the greatest value in a column."""
     return rows.filter(pc.equal(rows[column], pc.max(rows[column])))
 
 
@@ -305,11 +299,6 @@ def _frame_from_scratch_file(spark: SparkSession, table: pa.Table) -> DataFrame:
     folder.mkdir(parents=True)
     write_table(table, folder / "rows.parquet", compression="lz4")
     return spark.read.parquet(str(folder))
-
-
-def _cells_in_order(row: Cells, names: Sequence[str]) -> Sequence[Any]:
-    """Return a mapping's values in the order of `names`, or a sequence unchanged."""
-    return [row.get(x) for x in names] if isinstance(row, Mapping) else row
 
 
 _FIELDS: Final = count()

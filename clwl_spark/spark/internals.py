@@ -78,10 +78,9 @@ def delta_version(spark: SparkSession) -> str:
 def default_file_system(spark: SparkSession) -> str:
     """Return Hadoop's `fs.defaultFS`, which is no Spark setting; '' without a JVM."""
     try:
-        conf = spark._jsc.hadoopConfiguration()
+        return str(spark._jsc.hadoopConfiguration().get("fs.defaultFS"))
     except AttributeError:
         return ""
-    return str(conf.get("fs.defaultFS"))
 
 
 def hadoop_file(spark: SparkSession, location: str) -> tuple[Any, Any] | None:

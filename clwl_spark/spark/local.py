@@ -17,6 +17,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
 
 from clwl_spark.errors import SetupError, WorkerLostError
+from clwl_spark.rows import without_keys
 from clwl_spark.spark.conf import LAPTOP_SETTINGS, QUIET_LOG, SHARED_SETTINGS
 from clwl_spark.spark.embedded import CONNECT_MODE
 from clwl_spark.spark.internals import (
@@ -105,7 +106,7 @@ def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:
     if conf.get("spark.master", "").startswith("local"):
         os.environ.setdefault("PYSPARK_PYTHON", sys.executable)
     added = {"spark.app.name": app_name, **SHARED_SETTINGS, **settings}
-    added = {name: value for name, value in added.items() if not conf.contains(name)}
+    added = without_keys(added, dict(conf.getAll()))
     if lacking := _add_delta_jars():
         jars = filter(None, [conf.get("spark.jars", ""), *map(str, lacking)])
         added["spark.jars"] = ",".join(jars)
@@ -200,19 +201,15 @@ def _local_settings(
         "spark.sql.shuffle.partitions": str(_master_threads(master)),
         **settings,
     }
-    name, separator = (_CLASS_PATH, os.pathsep) if _is_local_master(master) else ("spark.jars", ",")
+    name, separator = "spark.jars", ","
+    if master.partition("[")[0] == "local":
+        name, separator = _CLASS_PATH, os.pathsep
+        merged.setdefault(_WORKERS_OF, _WORKERS)
+        options = f"{options} {archive_flags}".strip()
     merged[name] = separator.join((*map(str, jars), *filter(None, [settings.get(name)])))
     java_options = settings.get(_JAVA_OPTIONS, _THROUGHPUT)
-    if _is_local_master(master):
-        merged.setdefault(_WORKERS_OF, _WORKERS)
-        options = " ".join(filter(None, [options, archive_flags]))
     merged[_JAVA_OPTIONS] = f"{options} {java_options}".strip()
     return merged
-
-
-def _is_local_master(master: str) -> bool:
-    """Return whether a Spark master URL is `local` or `local[...]`."""
-    return master.partition("[")[0] == "local"
 
 
 def _master_threads(master: str) -> int:

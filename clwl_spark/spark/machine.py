@@ -13,7 +13,6 @@ import platform
 import resource
 import shutil
 import signal
-import stat
 import sys
 import tempfile
 import threading
@@ -219,26 +218,19 @@ def delete_abandoned_folders() -> None:
     parent = Path(tempfile.gettempdir())
     with suppress(OSError):
         for name in os.listdir(parent):  # noqa: PTH208  (the system's folder may be large)
-            if name.startswith(PREFIXES) and _may_be_abandoned(parent / name):
-                _delete_if_unlocked(parent / name)
+            if name.startswith(PREFIXES):
+                _delete_if_abandoned(parent / name)
 
 
-def _may_be_abandoned(folder: Path) -> bool:
-    """Return whether a folder belongs to this user and was not created just now."""
-    try:
+def _delete_if_abandoned(folder: Path) -> None:
+    """Delete this user's folder, unless it was created just now or another process has its lock."""
+    with suppress(OSError):
         status = folder.lstat()
-    except OSError:
-        return False
-    is_ours = stat.S_ISDIR(status.st_mode) and status.st_uid == os.getuid()
-    return is_ours and time.time() - status.st_mtime > _YOUNG_SECONDS
-
-
-def _delete_if_unlocked(folder: Path) -> None:
-    """Delete a folder unless another process holds its lock."""
-    lock = _try_lock(folder)
-    if lock is not None:
-        shutil.rmtree(folder, ignore_errors=True)
-        os.close(lock)
+        is_old = time.time() - status.st_mtime > _YOUNG_SECONDS
+        # Only a real folder can be locked, and not a file or a link.
+        if is_old and status.st_uid == os.getuid() and (lock := _try_lock(folder)) is not None:
+            shutil.rmtree(folder, ignore_errors=True)
+            os.close(lock)
 
 
 def _try_lock(folder: Path) -> int | None:

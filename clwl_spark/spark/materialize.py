@@ -99,7 +99,8 @@ def checkpoint(frame: DataFrame, *, on_disk: bool = False, detached: bool = Fals
         stored = copy_to_folder(frame, folder, cleanup)
     elif not (detached or folder) and (cached := _cache(frame, on_disk=on_disk)):
         rows, rdd = cached
-        stored = _with_fresh_column_ids(rows)
+        # Without new aliases, Spark may reject a join with other frames from the same source.
+        stored = rows.toDF(*rows.columns)
         if cleanup:
             cleanup.callback(unpersist_rdd, rdd)
     else:
@@ -117,11 +118,6 @@ def _cache(frame: DataFrame, *, on_disk: bool) -> tuple[DataFrame, int] | None:
         return cache_with_lineage(frame, on_disk=on_disk)
 
 
-def _with_fresh_column_ids(frame: DataFrame) -> DataFrame:
-    """Alias every column, or Spark may reject a join with other frames from the same source."""
-    return frame.toDF(*frame.columns)
-
-
 def _store_in_scratch(frame: DataFrame) -> DataFrame:
     """Write a frame to the embedded session's temporary files, and return a frame over them."""
     folder = str(new_scratch_folder(frame.sparkSession))
@@ -136,7 +132,7 @@ def rows_in_files(frame: DataFrame, schema: pa.Schema) -> Iterator[Dataset]:
     folder = str(new_scratch_folder(frame.sparkSession))
     frame.select(*schema.names).write.parquet(folder)
     # Without rows Sail makes no folder.
-    files = sorted(str(x) for x in Path(folder).glob("*.parquet"))
+    files = sorted(map(str, Path(folder).glob("*.parquet")))
     try:
         yield dataset(files, schema=schema) if files else dataset(schema.empty_table())
     finally:
@@ -237,8 +233,9 @@ def constant_columns(
     if rows is not None:
         aggregates = [(x, "count_distinct", pc.CountOptions("all")) for x in names]
         counts = rows.group_by([*within], use_threads=False).aggregate(aggregates)
-        distinct = {x: pc.max(counts[f"{x}_count_distinct"]).as_py() or 0 for x in names}
-        return frozenset(x for x in names if distinct[x] <= 1)
+        return frozenset(
+            x for x in names if (pc.max(counts[f"{x}_count_distinct"]).as_py() or 0) <= 1
+        )
     if _IS_KEPT not in vars(frame):
         return frozenset()
     all_rows = F.count(F.lit(1))

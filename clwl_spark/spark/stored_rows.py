@@ -89,8 +89,11 @@ def _copy_if_small(frame: DataFrame) -> DataFrame | None:
 
 def _variable_bytes(schema: StructType) -> Column:
     variable = StringType | BinaryType | ArrayType | MapType | StructType
-    names = [field.name for field in schema if isinstance(field.dataType, variable)]
-    sizes = [f"coalesce(octet_length(CAST({name} AS string)), 0)" for name in names]
+    sizes = [
+        f"coalesce(octet_length(CAST({field.name} AS string)), 0)"
+        for field in schema
+        if isinstance(field.dataType, variable)
+    ]
     # This is SQL text, because Spark Connect cannot send a sum of 50 nested columns.
     return F.expr(" + ".join(["0", *sizes]))
 

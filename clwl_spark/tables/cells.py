@@ -63,7 +63,6 @@ def with_valid_utf8(table: pa.Table) -> pa.Table:
 
 
 def is_text(kind: pa.DataType) -> bool:
-    """Return whether a type is one of Arrow's string types."""
     return kind in (pa.string(), pa.large_string(), pa.string_view())
 
 
@@ -91,16 +90,8 @@ def _to_strings(cells: pa.Array) -> tuple[pa.Array, Unread]:
     except pa.ArrowInvalid:
         raw: list[bytes | None] = cells.cast(pa.binary()).to_pylist()
     texts = [None if x is None else x.decode(errors="replace") for x in raw]
-    unread = [x is not None and not _is_utf8(x) for x in raw]
+    unread = [text is not None and text.encode() != x for text, x in zip(texts, raw, strict=True)]
     return pa.array(texts, pa.string()), np.array(unread, dtype=np.bool_)
-
-
-def _is_utf8(text: bytes) -> bool:
-    try:
-        text.decode()
-    except UnicodeDecodeError:
-        return False
-    return True
 
 
 def _to_integers(cells: pa.Array, target: pa.DataType) -> tuple[pa.Array, Unread]:

@@ -110,7 +110,6 @@ class Table:
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The names of the key columns."""
         return tuple(column.name for column in self.columns if column.key)
 
     @property
@@ -124,7 +123,6 @@ class Table:
 
     @property
     def names(self) -> list[str]:
-        """The column names, in order."""
         return [column.name for column in self.columns]
 
     def as_stored(self, existing: Container[str] = ()) -> "Table":

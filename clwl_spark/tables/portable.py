@@ -123,24 +123,21 @@ def apply_in_arrow(
         return frame.groupBy(*keys).applyInArrow(function, schema)
 
     def apply_to_groups(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        # Each key is in one partition, but a partition can have several keys.
         filled = [batch for batch in batches if batch.num_rows]
         if not filled:
             return
         rows = pa.Table.from_batches(filled)
+        if not keys:
+            yield from function(rows).to_batches()
+            return
+        # Each key is in one partition, but a partition can have several keys.
         positions = rows.select(keys).append_column("position", pa.array(range(rows.num_rows)))
         groups = positions.group_by(keys, use_threads=False).aggregate([("position", "list")])
         for group in groups["position_list"]:
             yield from function(rows.take(group.values)).to_batches()
 
-    def apply_to_all(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        filled = [batch for batch in batches if batch.num_rows]
-        if filled:
-            yield from function(pa.Table.from_batches(filled)).to_batches()
-
-    if keys:
-        return frame.repartition(*keys).mapInArrow(apply_to_groups, schema)
-    return frame.repartition(1).mapInArrow(apply_to_all, schema)
+    partitioned = frame.repartition(*keys) if keys else frame.repartition(1)
+    return partitioned.mapInArrow(apply_to_groups, schema)
 
 
 # Others

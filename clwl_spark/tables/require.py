@@ -65,17 +65,12 @@ def cast_to_table(frame: DataFrame, table: Table, also: Sequence[str] = ()) -> D
     if [*dtypes.items()] == [(x.name, x.type) for x in table.columns]:
         return frame
     columns = [_cast_to_declared(x, dtypes.get(x.name), table).alias(x.name) for x in table.columns]
-    fallible = [
-        x
-        for x in table.columns
-        if x.name in _FLAGGED_COLUMNS and _cast_may_fail(x, dtypes.get(x.name))
-    ]
     lost = [
         (_is_given(x) & _cast_to_declared(x, dtypes[x.name], table).isNull()).alias(
             unread_name(x.name)
         )
-        for x in fallible
-        if table.by_anyone
+        for x in table.columns
+        if table.by_anyone and x.name in _FLAGGED_COLUMNS and _cast_may_fail(x, dtypes.get(x.name))
     ]
     if table is MESSAGES and (calls := spellings.OPERATION) in message_columns(frame):
         lost += [F.col(calls), by_spark.is_other_call().alias(unread_name(calls))]

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.lakehouse.route.run import WRITTEN
@@ -50,10 +50,9 @@ class Follower:
 def followers(lake: Lake) -> list[Follower]:
     """Return how far each Spark stream in the lake's checkpoint folder has read its table."""
     # The checkpoints are read as files, so no stream is found if only Spark can see them.
-    root = lake.checkpoint_root if lake.backend.shows_files else ""
-    if not root or not lake.backend.can_list(root):
+    if not (lake.backend.shows_files and lake.backend.can_list(lake.checkpoint_root)):
         return []
-    streams = map(_read_follower, list_folders(root))
+    streams = map(_read_follower, list_folders(lake.checkpoint_root))
     return [stream for stream in streams if stream is not None]
 
 
@@ -93,17 +92,25 @@ def old_checkpoints(lake: Lake, keep: timedelta) -> list[Path]:
     """
     # A folder that the setting `checkpoints` names may be shared with other lakes, whose
     # checkpoints would look unused.
-    if not lake.backend.shows_files or lake.checkpoints:
+    if not lake.backend.shows_files or lake.checkpoints or is_uri(lake.checkpoint_root):
         return []
     router_ids = _router_ids(lake)
-    in_use = _checkpoints_in_use(lake)
-    return sorted(
+    in_use = set()
+    if row := newest_run(lake):
+        run = run_after(row)
+        in_use = {run.checkpoint, f"plan-{run.planning_checkpoint}"}
+    return [
         folder
-        for folder in _local_checkpoint_folders(lake)
+        for folder in map(Path, list_folders(lake.checkpoint_root))
         if folder.name not in in_use
         and _is_orphan(folder.name, router_ids)
         and _is_old(folder, keep)
-    )
+    ]
+
+
+def _router_ids(lake: Lake) -> set[str]:
+    """Return the IDs in `runs` after which the lake's Spark checkpoints are named."""
+    return set(lake.in_memory(RUNS.name)["router_id"].to_pylist())
 
 
 def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) -> Iterator[Path]:
@@ -116,38 +123,14 @@ def idle_plan_streams(lake: Lake, streams: Iterable[Follower], keep: timedelta) 
     names = {f"plan-{router_id}" for router_id in _router_ids(lake)}
     for stream in streams:
         folder = Path(lake.checkpoint_root, stream.name)
-        if stream.name in names and _is_old(folder, keep) and _is_behind(lake, stream):
+        if stream.name not in names or not _is_old(folder, keep):
+            continue
+        # None means that the log has lost commits, which may have been changes.
+        if (
+            stream.version is None
+            or has_changes_after(lake, MESSAGES.name, stream.version) is not False
+        ):
             yield folder
-
-
-def _is_behind(lake: Lake, stream: Follower) -> bool:
-    """Return whether `messages` may have changed since a stream last read it."""
-    if stream.version is None:
-        return True
-    # None means that the log has lost commits, which may have been changes.
-    return has_changes_after(lake, MESSAGES.name, stream.version) is not False
-
-
-def _router_ids(lake: Lake) -> set[str]:
-    """Return the IDs in `runs` after which the lake's Spark checkpoints are named."""
-    rows = lake.read_or_empty(RUNS.name).select("router_id").distinct().collect()
-    return {router_id for (router_id,) in rows if router_id is not None}
-
-
-def _checkpoints_in_use(lake: Lake) -> set[str]:
-    """Return the names of the checkpoints from which the next run continues."""
-    row = newest_run(lake)
-    if row is None:
-        return set()
-    run = run_after(row)
-    return {run.checkpoint, f"plan-{run.planning_checkpoint}"}
-
-
-def _local_checkpoint_folders(lake: Lake) -> list[Path]:
-    root = Path(lake.checkpoint_root)
-    if is_uri(lake.checkpoint_root) or not root.is_dir():
-        return []
-    return [path for path in root.iterdir() if path.is_dir()]
 
 
 def _is_orphan(name: str, routers: set[str]) -> bool:
@@ -172,15 +155,13 @@ def _is_old(folder: Path, keep: timedelta) -> bool:
 
 
 ROUTER_PREFIXES: Final = ("buckets-", "route-", "transform-", "stateless-", "plan-")
-"""The checkpoints of routing's own streams, whose progress `routed_until` reports."""
+"""The checkpoints of routing's own streams, whose progress is in `runs`."""
 _WRITTEN: Final = frozenset(table.name for table in (*WRITTEN, LEDGER))
 _RUN_IS_UNFINISHED: Final = "a routing run is in progress or was killed (RUNNING in table runs)"
 _ROUTE_FIRST: Final = "run clwl route, then retry"
 
 
-def table_permission(
-    lake: Lake, table: str, streams: Sequence[Follower], *, running: bool
-) -> Permission:
+def table_permission(lake: Lake, table: str) -> Permission:
     """Return which of compaction, VACUUM and a log checkpoint a Delta table may have now.
 
     That depends on whether routing is running, and on the Spark streams that read it. A commit and
@@ -188,74 +169,53 @@ def table_permission(
     compacted and vacuumed only when all its rows are read, and its log is kept from the position of
     the slowest stream.
     """
-    if running:
-        return _permission_during_run(table)
-    readers = _streams_following(lake, table, streams)
-    versions_read = _versions_read(lake, table, readers)
-    if not versions_read:
-        # Nobody follows the table, so everything is allowed.
+    if is_running(lake):
+        # The run's own tables are left alone, and `messages`, which it reads, keeps its files.
+        if table in _WRITTEN:
+            why = f"skipped: {_RUN_IS_UNFINISHED}; {_ROUTE_FIRST}"
+            return Permission(compact=False, vacuum=False, checkpoint=False, why=why)
+        why = f"no file was deleted: {_RUN_IS_UNFINISHED}; {_ROUTE_FIRST}"
+        return Permission(compact=table != MESSAGES.name, vacuum=False, why=why)
+    return _permission_of_readers(lake, table)
+
+
+def _permission_of_readers(lake: Lake, table: str) -> Permission:
+    # A stream knows its source by Delta's table ID, which is unknown if only Spark can read it.
+    (identity,) = table_versions(lake, [table]) or [None]
+    streams = [stream for stream in followers(lake) if identity and stream.table_id == identity[0]]
+    # Routing's own progress is taken from `runs`, which also covers the embedded engine.
+    versions = [stream.version for stream in streams if not stream.name.startswith(ROUTER_PREFIXES)]
+    if table == MESSAGES.name:
+        versions.append(_routed_until(lake))
+    if not versions:
         return Permission()
-    restart_versions = [stream.reads_from for stream in readers]
-    return _permission_with_streams(lake, table, versions_read, restart_versions)
-
-
-def _permission_during_run(table: str) -> Permission:
-    """Return which of compaction and a log checkpoint a Delta table may have during routing.
-
-    VACUUM is never allowed then.
-    """
-    # The tables that the run writes are left alone, and `messages`, which it reads, keeps its
-    # files.
-    if table in _WRITTEN:
-        why = f"skipped: {_RUN_IS_UNFINISHED}; {_ROUTE_FIRST}"
-        return Permission(compact=False, vacuum=False, checkpoint=False, why=why)
-    why = f"no file was deleted: {_RUN_IS_UNFINISHED}; {_ROUTE_FIRST}"
-    return Permission(compact=table != MESSAGES.name, vacuum=False, why=why)
-
-
-def _permission_with_streams(
-    lake: Lake, table: str, taken: Sequence[int | None], reads_from: Sequence[int]
-) -> Permission:
-    """Return what maintenance may do to a table that streams read.
-
-    It may be compacted and vacuumed only if all readers have certainly read all of its rows.
-    Otherwise only its Delta log may get a checkpoint.
-
-    Args:
-        taken: the Delta version that each reader has reached; None = unknown.
-        reads_from: the first commit that each stream reads when it restarts.
-    """
-    known_versions = [version for version in taken if version is not None]
-    if len(known_versions) < len(taken):
+    if None in versions:
         return _only_checkpoint(
             "clwl cannot determine how much of the table `clwl route` has processed"
         )
-
-    slowest = min(known_versions)
+    slowest = min(cast("list[int]", versions))
     has_unread_rows = may_add_rows_after(lake, table, slowest)
     if has_unread_rows is None:
         return _only_checkpoint(
             "its Delta log has lost commits that `clwl route` has not processed yet"
         )
     if not has_unread_rows:
-        return Permission(log_from=min([slowest + 1, *reads_from]))
+        return Permission(log_from=min([slowest + 1, *(stream.reads_from for stream in streams)]))
     if table == MESSAGES.name:
         return _only_checkpoint("it has messages that are not routed yet")
     return _only_checkpoint("it has rows that are not processed yet")
 
 
-def routed_until(lake: Lake) -> int | None:
+def _routed_until(lake: Lake) -> int | None:
     """Return the Delta version of `messages` up to which all messages are routed.
 
     It is BEFORE_ALL if none are, UNKNOWN if only a rescan can tell, and None if it cannot be
     determined.
     """
-    rows = lake.greatest(RUNS.name, "batch_id")
-    if not rows:
+    last = newest_run(lake)
+    if last is None:
         return BEFORE_ALL
-    taken = mark_before(lake, run_after(rows[0]))
-    # The version becomes UNKNOWN if the table was rolled back after that run.
-    taken = verified_mark(lake, taken, rows[0].get("finished_at"))
+    taken = verified_mark(lake, mark_before(lake, run_after(last)), last["finished_at"])
     return None if taken is None else taken.version
 
 
@@ -263,29 +223,6 @@ def _only_checkpoint(reason: str) -> Permission:
     """Return the decision that a Delta table may be checkpointed, but not compacted or vacuumed."""
     why = f"its files were left unchanged: {reason}; {_ROUTE_FIRST}"
     return Permission(compact=False, vacuum=False, why=why)
-
-
-def _streams_following(lake: Lake, table: str, streams: Sequence[Follower]) -> list[Follower]:
-    """Return those of the given Spark streams whose source is this Delta table."""
-    # A stream knows its source by Delta's table ID, which is unknown if only Spark can read it.
-    versions = table_versions(lake, [table])
-    identity = versions[0] if versions else None
-    if not identity:
-        return []
-    table_id, _ = identity
-    return [stream for stream in streams if stream.table_id == table_id]
-
-
-def _versions_read(lake: Lake, table: str, streams: Sequence[Follower]) -> list[int | None]:
-    """Return the version up to which each of a table's readers has read it; None = unknown.
-
-    Routing's own streams are left out. Its progress through `messages` is taken from `runs`
-    instead, which also covers the embedded engine.
-    """
-    versions = [stream.version for stream in streams if not stream.name.startswith(ROUTER_PREFIXES)]
-    if table == MESSAGES.name:
-        versions.append(routed_until(lake))
-    return versions
 
 
 _MIN_KEEP: Final = timedelta(hours=1)
@@ -309,7 +246,6 @@ class Upkeep:
         return sum(getattr(table, name) or 0 for table in self.tables)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the results in the document of `clwl maintain --json`."""
         summed = ("files_before", "files_after", "files_deleted", "orphans", "log_files_deleted")
         totals = {name: self.total(name) for name in summed}
         return {
@@ -349,38 +285,21 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
     if not (dry_run or is_running(lake)):
         lake.commit_ledger(rewrites=True)
 
-    reports = _maintain_tables(lake, tables, keep, dry_run=dry_run, on_progress=on_progress)
+    reports = []
+    for done, name in enumerate(tables):
+        on_progress("tables", done, len(tables))
+        reports.append(
+            maintain_table(lake, name, table_permission(lake, name), keep, dry_run=dry_run)
+        )
+    on_progress("tables", len(tables), len(tables))
     folders = [] if is_running(lake) else _deletable_checkpoints(lake, reports, keep)
-    freed = sum(map(_folder_bytes, folders))
+    freed = sum(
+        path.stat().st_size for folder in folders for path in folder.rglob("*") if path.is_file()
+    )
     if not dry_run:
         for folder in folders:
             lake.remove_folder(str(folder))
     return Upkeep(tuple(reports), tuple(folder.name for folder in folders), freed)
-
-
-def _maintain_tables(
-    lake: Lake,
-    tables: Sequence[str],
-    keep: timedelta,
-    *,
-    dry_run: bool,
-    on_progress: OnProgress,
-) -> list[TableUpkeep]:
-    """Maintain some tables, as far as routing allows."""
-    reports = []
-    running = is_running(lake)
-    for done, name in enumerate(tables):
-        on_progress("tables", done, len(tables))
-        if not dry_run:  # A run may have started while the previous table was maintained.
-            running = is_running(lake)
-        allowed = table_permission(lake, name, followers(lake), running=running)
-        reports.append(maintain_table(lake, name, allowed, keep, dry_run=dry_run))
-    on_progress("tables", len(tables), len(tables))
-    return reports
-
-
-def _folder_bytes(folder: Path) -> int:
-    return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
 
 
 def _deletable_checkpoints(

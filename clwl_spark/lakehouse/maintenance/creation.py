@@ -44,10 +44,13 @@ def create_statements(root: str, *, in_catalog: bool) -> dict[str, str]:
 
 def sql_names(root: str, *, in_catalog: bool) -> dict[str, str]:
     """Return each Delta table's quoted SQL name, in a folder, at a URI or in a `catalog.schema`."""
-    stored = {table.name: Ledger().stored_name(table.name) for table in DELTA_TABLES}
-    if in_catalog:
-        return {table: name_in_catalog(root, name) for table, name in stored.items()}
-    return {table: name_of_folder(f"{root.rstrip('/')}/{name}") for table, name in stored.items()}
+    empty = Ledger()
+    names = {}
+    for table in DELTA_TABLES:
+        name = empty.stored_name(table.name)
+        folder = f"{root.rstrip('/')}/{name}"
+        names[table.name] = name_in_catalog(root, name) if in_catalog else name_of_folder(folder)
+    return names
 
 
 def to_json(creations: Sequence[Creation]) -> dict[str, Any]:

@@ -85,8 +85,7 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
     with nullcontext() if dry_run else exclusively(lake, PATIENCE):
         counts: dict[str, int] = {}
         for table in filter(lake.exists, _EXPIRED_BY):
-            count = _rows_before(lake, table, before).count()
-            if count:
+            if count := _rows_before(lake, table, before).count():
                 counts[table] = count
 
         if counts:

@@ -13,7 +13,7 @@ it.
 Source: SEMANTICS 11 (turns).
 """
 
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
@@ -38,15 +38,14 @@ from clwl_spark.lakehouse.maintenance.replay import (
 )
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.staleness import credible_until
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, Via
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import empty_bytes
-from clwl_spark.routing.planning.facts import FACTS, parse_facts
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.routing.plans.bucket_plans import read_facts
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.routing.state import Forwarded, RoutingState
@@ -199,18 +198,12 @@ class ForwardedReplay:
         self._plans = InMemoryPlans(lake, RuleSet(lake_semantics(lake), is_onward=True))
         self.repeated: set[str] = set()
 
-    def parts(self, qmgrs: Collection[str], at_once: int) -> list[list[str]]:
-        """Group queue managers so that each group has about `at_once` hops."""
+    def parts(self, qmgrs: Collection[str], at_once: int) -> list[tuple[str, ...]]:
+        """Group queue managers so that each group has up to `at_once` hops."""
         hops = self._lake.read_or_empty(HOPS.name)
         counted = hops.groupBy(hop_columns.AT_QMGR).count().collect()
-        hop_counts = {row[hop_columns.AT_QMGR]: row["count"] for row in counted}
-
-        groups = defaultdict(list)
-        hops_so_far = 0
-        for qmgr in sorted(qmgrs):
-            hops_so_far += hop_counts.get(qmgr, 0)
-            groups[hops_so_far // at_once].append(qmgr)
-        return list(groups.values())
+        hop_counts = Counter({row[hop_columns.AT_QMGR]: row["count"] for row in counted})
+        return list(group_by_rows(sorted(qmgrs), at_once, hop_counts.__getitem__))
 
     def replay(
         self, before: Mapping[str, RoutingState], first_batch: int | None
@@ -299,23 +292,19 @@ class ForwardedReplay:
         # its first snapshot. `heads` maps each snapshot to that one.
         heads = timeline_heads(self._refs)
         puts = rows.group_by([c.PLAN_ID, *PUT]).aggregate([]).to_pylist()
-        stored_requests = self._stored_requests([put[c.PLAN_ID] for put in puts])
+        plans = self._lake.in_memory(
+            ROUTE_PLANS.name, c.PLAN_ID, outcomes.answers[c.PLAN_ID].unique().to_pylist()
+        )
+        stored_requests = {
+            plan_id: Request(*fields)
+            for plan_id, *fields in as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
+        }
         requests = _requests_by_plan(puts, stored_requests, heads)
 
         # Copy the stored plans, and make the rest. `facts` has each sender's plans as JSON.
         self._plans.adopt(self._lake, stored_requests.keys() & requests.keys())
         facts = self._plans.facts(requests, self._refs, has_state=True, is_complete=True)
-        documents = {row[c.QMGR]: parse_facts(row[FACTS]) for row in facts.to_pylist()}
-        snapshot_ids = list(heads)
-        return AnswerChoices(outcomes.answers, read_facts(documents, snapshot_ids), snapshot_ids)
-
-    def _stored_requests(self, plan_ids: Sequence[int]) -> dict[int, Request]:
-        """Return the requests of those of some plans that the lake has, by plan ID."""
-        plans = self._lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
-        return {
-            plan_id: Request(*fields)
-            for plan_id, *fields in as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
-        }
+        return AnswerChoices.from_facts(outcomes.answers, facts, list(heads))
 
 
 def _sort_indices(rows: pa.Table, names: Sequence[str]) -> NDArray[np.uint64]:

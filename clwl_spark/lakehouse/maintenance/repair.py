@@ -8,13 +8,15 @@ which it starts from. No batch can recreate a state that was imported, and none 
 `first_batch` can be routed again.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from typing import Any, Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
@@ -28,7 +30,6 @@ from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.progress import (
     BATCH,
     NO_BATCH,
-    Losses,
     find_losses,
     finished_batches_after,
     may_have_expired,
@@ -60,9 +61,11 @@ from clwl_spark.logs import OnProgress
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.state import is_damaged, parse_state
+from clwl_spark.rows import only_keys
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.settings import parse_duration
 from clwl_spark.snapshots.catalog import without_timelines
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 
@@ -80,7 +83,6 @@ class RepairedBatch:
     tables: tuple[str, ...]
 
     def to_json(self) -> dict[str, Any]:
-        """Return the batch, its message count and the repaired tables, for `--json` output."""
         return {**asdict(self), "tables": list(self.tables)}
 
 
@@ -100,13 +102,17 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
     with one_runner(lake), workers() as pool:
         lost = find_losses(lake)
         engine = EmbeddedEngine(pool, FactsCache())
-        repaired = [
-            _repair_batch(lake, engine, lost, batch_id, options, on_progress)
-            for batch_id in lost.batches
-        ]
+        reroute = partial(_reroute, lake, engine, options, on_progress)
+        repaired = []
+        for batch_id in lost.batches:
+            again, run = reroute(batch_id)
+            tables = tuple(table for table, ids in lost.by_table().items() if batch_id in ids)
+            commit_lost(lake, run, again, tables)
+            repaired.append(RepairedBatch(batch_id, again.summary.messages, tables))
         for batch_id, qmgrs in damaged_states(lake).items():
-            repaired.append(_repair_states(lake, engine, batch_id, qmgrs, options, on_progress))
-        _align_history(lake)
+            repaired.append(_repair_states(lake, batch_id, qmgrs, reroute))
+        # A killed import can leave `balance_history` behind the routing state.
+        lake.merge(BALANCE_HISTORY.name, history_rows(lake, states_in(current_state_rows(lake))))
         if repaired:
             _update_killed_run(lake)
     return repaired
@@ -119,21 +125,17 @@ def _update_killed_run(lake: Lake) -> None:
     only if the run has not written its own state yet.
     """
     last = newest_run(lake)
-    if last is None or last[c.STATUS] != RUNNING:
-        return
     # The newest state is from an earlier batch, so the killed run has written none.
-    if state_batch_id(lake) < last[BATCH]:
+    if last and last[c.STATUS] == RUNNING and state_batch_id(lake) < last[BATCH]:
         run = run_of_batch(lake, last[BATCH])
         update_claim(lake, replace(run, memory_version=lake.version(ROUTER_MEMORY.name)))
 
 
 def _repair_states(
     lake: Lake,
-    engine: EmbeddedEngine,
     batch_id: int,
     qmgrs: AbstractSet[str],
-    options: RouteOptions,
-    on_progress: OnProgress,
+    reroute: Callable[[int], tuple[EmbeddedResult, Run]],
 ) -> RepairedBatch:
     """Recreate these queue managers' damaged round-robin states by routing a batch again.
 
@@ -144,41 +146,25 @@ def _repair_states(
             f"the routing state that was imported for {', '.join(sorted(qmgrs))} is damaged "
             "(table router_memory). Import it again with `clwl state import FILE --replace`"
         )
-    again, run = _reroute(lake, engine, batch_id, options, on_progress)
+    again, run = reroute(batch_id)
     # A restatement also writes the rewound states of senders that have no puts left in it.
     rewound = starting_states(lake, run) if run.restates else {}
     written = rewound | again.sender_states
-    states = {qmgr: written[qmgr] for qmgr in qmgrs if qmgr in written}
-    if states.keys() != qmgrs:
+    if missing := qmgrs - written.keys():
         raise LakeStateError(
-            f"cannot repair the routing state of queue manager {min(qmgrs - states.keys())}: "
+            f"cannot repair the routing state of queue manager {min(missing)}: "
             f"routing batch {run.batch_id} of the messages again did not recreate it; {_RESTORE}"
         )
-    lake.merge(ROUTER_MEMORY.name, state_rows(lake, batch_id, states))
+    lake.merge(ROUTER_MEMORY.name, state_rows(lake, batch_id, only_keys(written, qmgrs)))
     return RepairedBatch(batch_id, again.summary.messages, (ROUTER_MEMORY.name,))
-
-
-def _repair_batch(
-    lake: Lake,
-    engine: EmbeddedEngine,
-    lost: Losses,
-    batch_id: int,
-    options: RouteOptions,
-    on_progress: OnProgress,
-) -> RepairedBatch:
-    """Route a past batch of messages again, and restore its rows in the tables that lost them."""
-    again, run = _reroute(lake, engine, batch_id, options, on_progress)
-    tables = [table for table, batches in lost.by_table().items() if batch_id in batches]
-    commit_lost(lake, run, again, tables)
-    return RepairedBatch(batch_id, again.summary.messages, tuple(tables))
 
 
 def _reroute(
     lake: Lake,
     engine: EmbeddedEngine,
-    batch_id: int,
     options: RouteOptions,
     on_progress: OnProgress,
+    batch_id: int,
 ) -> tuple[EmbeddedResult, Run]:
     """Route a past batch again without storing it; raise if inputs are gone or results differ."""
     run = run_of_batch(lake, batch_id)
@@ -188,7 +174,12 @@ def _reroute(
         options = replace(options, binding_ttl=parse_duration(run.binding_ttl))
     run = _with_starting_state(lake, run)
     run = _with_earlier_outcomes(lake, run)
-    _require_known_messages(lake, run)
+    if run.taken is None or run.upto is None:
+        why = "the log of routing runs (table runs) does not record which messages were in it"
+        raise _cannot_reroute_error(run, why)
+    newest = newest_mark(lake)
+    if newest is None or newest.table_id != run.upto.table_id:
+        raise _cannot_reroute_error(run, "the messages table has been replaced since")
     rule_set = RuleSet(run.semantics, load_exit(options.exit_function))
     # As in routing: with an exit, snapshots that differ only in channel status share no plans.
     if rule_set.exit_function is not None:
@@ -208,18 +199,6 @@ def _cannot_reroute_error(run: Run, why: str) -> LakeStateError:
         f"the repair failed, because batch {run.batch_id} of the messages cannot be routed again: "
         f"{why}; {_RESTORE}"
     )
-
-
-def _require_known_messages(lake: Lake, run: Run) -> None:
-    """Raise unless the messages of a past routing batch can still be identified, to reroute it."""
-    newest = newest_mark(lake)
-    # These are the versions of `messages` at which the batch starts and ends.
-    if run.taken is None or run.upto is None:
-        raise _cannot_reroute_error(
-            run, "the log of routing runs (table runs) does not record which messages were in it"
-        )
-    if newest is None or newest.table_id != run.upto.table_id:
-        raise _cannot_reroute_error(run, "the messages table has been replaced since")
 
 
 def _with_starting_state(lake: Lake, run: Run) -> Run:
@@ -273,7 +252,14 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
     old_counts = stored_summary(lake, run)
     new_counts = again.summary
     differ = [name for name in _COMPARED if getattr(old_counts, name) != getattr(new_counts, name)]
-    if _has_other_states(lake, run, again.sender_states):
+    new_states = again.sender_states
+    old_rows = _states_after(lake, run).filter(pc.field(BATCH) == run.batch_id)
+    if any(
+        qmgr in new_states
+        and not is_damaged(old)
+        and parse_state(old) != parse_state(new_states[qmgr])
+        for qmgr, old in column_tuples(old_rows, c.QMGR, PAYLOAD)
+    ):
         differ.append(ROUTER_MEMORY.name)
     if differ:
         raise LakeStateError(
@@ -281,23 +267,6 @@ def _require_same_result(lake: Lake, run: Run, again: EmbeddedResult) -> None:
             f"the first time ({', '.join(differ)} differ). Set binding_ttl, exit and message_exit "
             "to the values that they had then, or restore the tables from a backup"
         )
-
-
-def _has_other_states(lake: Lake, run: Run, new_states: Mapping[str, bytes]) -> bool:
-    """Return whether routing a batch again gave other routing states than the first time.
-
-    `new_states` are the serialized results by queue manager. Old states that are damaged cannot be
-    compared, and are skipped.
-    """
-    old_states = {
-        row[c.QMGR]: row[PAYLOAD]
-        for row in _states_after(lake, run).to_pylist()
-        if row[BATCH] == run.batch_id and not is_damaged(row[PAYLOAD])
-    }
-    comparable = old_states.keys() & new_states.keys()
-    return any(
-        parse_state(old_states[qmgr]) != parse_state(new_states[qmgr]) for qmgr in comparable
-    )
 
 
 def _states_after(lake: Lake, run: Run) -> pa.Table:
@@ -313,8 +282,3 @@ def _states_after(lake: Lake, run: Run) -> pa.Table:
         with suppress(*_GONE):
             return state_rows_before(lake, following)
     return current_state_rows(lake)
-
-
-def _align_history(lake: Lake) -> None:
-    """Make `balance_history` agree with the routing state."""
-    lake.merge(BALANCE_HISTORY.name, history_rows(lake, states_in(current_state_rows(lake))))

@@ -13,7 +13,6 @@ snapshots whose resets a history has passed are its `brought` ones.
 A plan has a choice for each copy of the message, and each choice has its routes. `BucketPlans`
 keeps all of these in flat arrays, in which each `first_*` array has the offsets at which a
 sender's, plan's or choice's items begin. A parameter `batches` has the `Resets` of each batch ID.
-R2, R5 and the like are paragraphs of docs/semantics.md.
 
 Source: SEMANTICS 5, C1, C2, P21, P25.
 """
@@ -22,7 +21,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Final
+from typing import Final, Self
 from urllib.parse import unquote
 
 import numpy as np
@@ -35,14 +34,17 @@ from pyarrow.dataset import FileSystemDataset
 from clwl_spark.errors import EngineError
 from clwl_spark.lakehouse.runs.state import Position
 from clwl_spark.lakehouse.store.delta_log import transactions_of_files
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import read_selected
-from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
+from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.replay import FAILED, LOCAL, NONE_MADE, PastChoices, replay_choices
 from clwl_spark.mq.vocabulary import LARGEST_STEP
-from clwl_spark.routing.plans.bucket_plans import BucketPlans
+from clwl_spark.routing.planning.facts import FACTS, parse_facts
+from clwl_spark.routing.plans.bucket_plans import BucketPlans, read_facts
 from clwl_spark.routing.state import RoutingState, balance_array
 from clwl_spark.routing.transport.blocks import rank_message_ids
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables import columns as c
 
@@ -251,7 +253,7 @@ class AnswerChoices:
 
     Attributes:
         sender: (answers,) the queue manager's index; past the last one if it has no plans.
-        snapshot: (answers,) the index in `snapshots`.
+        snapshot: (answers,) the index in `snapshot_indexes`.
         channel: (answers,) the channel's number among all, or NONE_MADE, LOCAL or FAILED.
         choice: (answers,) the choice's index; the plan's first one if none was made.
         step: (answers,) how much the channel's factor grows.
@@ -263,10 +265,9 @@ class AnswerChoices:
 
     def __init__(self, answers: pa.Table, plans: BucketPlans, snapshots: Sequence[str]) -> None:
         self.plans = plans
-        self.snapshots = snapshots
         self.unreplayable: dict[str, str] = {}
         self._routes = _routes_by_name(plans)
-        self._snapshot_indexes = {name: index for index, name in enumerate(snapshots)}
+        self.snapshot_indexes = {name: index for index, name in enumerate(snapshots)}
 
         size = answers.num_rows
         self.sender = np.full(size, len(plans.qmgrs), np.int64)
@@ -286,6 +287,12 @@ class AnswerChoices:
                 self._note_plan(index, answer, plan)
                 self._note_choice(index, answer, plan)
 
+    @classmethod
+    def from_facts(cls, answers: pa.Table, facts: pa.Table, snapshots: Sequence[str]) -> Self:
+        """Look up answers in `facts`, which has each queue manager's plans as a JSON document."""
+        documents = {qmgr: parse_facts(text) for qmgr, text in column_tuples(facts, c.QMGR, FACTS)}
+        return cls(answers, read_facts(documents, snapshots), snapshots)
+
     def _note_plan(self, index: int, answer: Mapping[str, object], plan: int) -> None:
         """Fill in the properties that an answer has from its plan.
 
@@ -295,7 +302,7 @@ class AnswerChoices:
         self.sender[index] = plans.sender[plan]
         # Several snapshots of a timeline share a plan, and the outcome says which was in force.
         in_force = str(answer[c.SNAPSHOT_ID])
-        self.snapshot[index] = self._snapshot_indexes.get(in_force, int(plans.snapshot[plan]))
+        self.snapshot[index] = self.snapshot_indexes.get(in_force, int(plans.snapshot[plan]))
         self.choice[index] = plans.first_choice[plan]
         self.bind_default[index] = plans.bind_default[plan]
         self.is_publication[index] = plans.is_publication[plan]
@@ -402,10 +409,11 @@ class _QmgrReplay:
         answer = outcomes.answer[rows]
         past_choices = self._past_choices(answer)
         resets = self._mark_resets(self._by_answer.snapshot[answer], batch, batches)
+        # The plans have one CLWLMRUC for each plan, and the kernel needs one for each choice.
+        choices = self._plans.choices_of(self._sender)
+        choices = choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
         # This advances the counter and the balance in place.
-        replay_choices(
-            past_choices, resets, self._choices_for_kernel(), self._counter, self._balance
-        )
+        replay_choices(past_choices, resets, choices, self._counter, self._balance)
 
         highest = outcomes.order[c.PUT_SEQ].to_numpy()[rows].max(initial=self._highest)
         counters = zip(self._channels, self._balance.tolist(), strict=True)
@@ -430,20 +438,8 @@ class _QmgrReplay:
         choice = self._by_answer.choice[answer] - first_choice
         return PastChoices(channel, choice, self._by_answer.step[answer])
 
-    def _choices_for_kernel(self) -> Choices:
-        """Return a queue manager's possible routes as arrays for the compiled replay loop.
-
-        The plans have one CLWLMRUC for each plan. The loop needs one for each choice, so it is
-        repeated.
-        """
-        choices = self._plans.choices_of(self._sender)
-        return choices._replace(mruc=np.repeat(choices.mruc, np.diff(choices.choice_start)))
-
     def _mark_resets(
-        self,
-        snapshot: NDArray[np.int64],
-        batch: NDArray[np.int64],
-        batches: Mapping[int, Resets],
+        self, snapshot: NDArray[np.int64], batch: NDArray[np.int64], batches: Mapping[int, Resets]
     ) -> NDArray[np.bool_]:
         """Return a mask of the messages before which a new snapshot resets the round robin.
 
@@ -451,37 +447,20 @@ class _QmgrReplay:
         snapshots reached are noted, so that each resets it only once (SEMANTICS P21).
         """
         resets = np.zeros(len(batch), np.bool_)
-        indexes = {name: index for index, name in enumerate(self._by_answer.snapshots)}
+        indexes = self._by_answer.snapshot_indexes
+        qmgr = self._plans.qmgrs[self._sender]
         for batch_id in np.unique(batch).tolist():
             start, end = np.searchsorted(batch, [batch_id, batch_id + 1])
-            resets[start:end] = self._resets_in_batch(
-                snapshot[start:end], batches[batch_id], indexes
-            )
-        return resets
-
-    def _resets_in_batch(
-        self, snapshot: NDArray[np.int64], known: Resets, indexes: Mapping[str, int]
-    ) -> NDArray[np.bool_]:
-        """Return a mask of one batch's messages before which the round robin is reset.
-
-        `snapshot` has each message's snapshot index, in routing order, and `indexes` maps snapshot
-        names to those. `known` has the batch's snapshots, and those that reset this queue manager.
-        The snapshots reached are added to `_brought`, so that none resets it twice.
-        """
-        resets = np.zeros(len(snapshot), np.bool_)
-        qmgr = self._plans.qmgrs[self._sender]
-        # A late message under an older snapshot does not take the queue manager back to it.
-        newest_reached = np.maximum.accumulate(snapshot)
-        reached = [
-            name
-            for name in known.snapshots
-            if name in indexes and indexes[name] <= newest_reached[-1]
-        ]
-        pending = set(known.of.get(qmgr, ())) - self._brought
-        for name in pending.intersection(reached):
-            # A reset comes before the first message under this snapshot or a later one.
-            resets[np.searchsorted(newest_reached, indexes[name])] = True
-        self._brought.update(reached)
+            known = batches[batch_id]
+            # A late message under an older snapshot does not take the queue manager back to it.
+            newest = np.maximum.accumulate(snapshot[start:end])
+            reached = {
+                name for name in known.snapshots if name in indexes and indexes[name] <= newest[-1]
+            }
+            for name in reached.intersection(known.of.get(qmgr, ())) - self._brought:
+                # A reset comes before the first message under this snapshot or a later one.
+                resets[start + np.searchsorted(newest, indexes[name])] = True
+            self._brought |= reached
         return resets
 
 
@@ -532,24 +511,12 @@ class OutcomeParts:
 
         One that has more is a group by itself.
         """
-        groups: list[list[str]] = []
-        free_rows = 0
-        for qmgr, count in self._row_counts().items():
-            if count > free_rows:
-                groups.append([])
-                free_rows = max_rows
-            groups[-1].append(qmgr)
-            free_rows -= count
-        return groups
-
-    def _row_counts(self) -> Counter[str]:
-        """Count each sending queue manager's routing results."""
         counts: Counter[str] = Counter()
         for _, file in self._files:
             for rows in file.to_batches([c.QMGR]):
                 qmgrs, row_counts = rows[c.QMGR].value_counts().flatten()
                 counts.update(dict(zip(qmgrs.to_pylist(), row_counts.to_pylist(), strict=True)))
-        return counts
+        return list(map(list, group_by_rows(counts, max_rows, counts.__getitem__)))
 
     def of(self, qmgrs: Sequence[str]) -> Outcomes:
         """Read the stored routing results of these queue managers, as arrays for a replay."""

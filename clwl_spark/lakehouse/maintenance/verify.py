@@ -7,17 +7,10 @@ message with its key, no message may have been routed more often than it was put
 A queue manager whose state cannot be replayed is not a fault. It is listed as *untold*, with the
 reason.
 
-An *answer* is a distinct result of routing, which many outcomes share. `Outcomes.answers` lists
-them, `Outcomes.answer` has each outcome's index into that list, and `AnswerChoices` has the choice
-behind each answer. A *turn* is a put that moves a queue manager's round robin on, whether it is its
-own or a forwarded one. A sender's *chain* lists its saved states in order, from ORIGIN, which is
-before any put, to the current one. `at_once` is the number of outcomes that may be in memory
-together.
-
 Source: SEMANTICS 6, P15, P16, P24.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final, NamedTuple
@@ -47,6 +40,7 @@ from clwl_spark.lakehouse.runs.intake.stream import MESSAGE_KEY
 from clwl_spark.lakehouse.runs.progress import BATCH, find_losses, surplus_rows
 from clwl_spark.lakehouse.runs.runs import (
     DONE,
+    finished_runs,
     first_batch,
     imported_before,
     imported_semantics,
@@ -71,14 +65,16 @@ from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.replay import NONE_MADE
 from clwl_spark.mq.vocabulary import Bind, End, ObjectType
+from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import empty_bytes
-from clwl_spark.routing.planning.facts import FACTS, parse_facts
-from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, read_facts
+from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN
 from clwl_spark.routing.plans.plan_cache import PlanScope, gather_facts
 from clwl_spark.routing.state import RoutingState, parse_state
 from clwl_spark.routing.stored_bindings import BindingKey, Route
+from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
+from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     HOP_ENDINGS,
@@ -139,7 +135,6 @@ class Verification:
     untold: dict[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the results in the document of `clwl state verify --json`."""
         return asdict(self)
 
 
@@ -173,83 +168,86 @@ def _verify_states(lake: Lake, on_progress: OnProgress, at_once: int) -> Verific
             "Wait for it, or run clwl route to finish it, then retry"
         )
 
-    verdict = Verification(differences=list(_lost_or_surplus(lake)))
+    differences = list(_lost_or_surplus(lake))
+    verdict = Verification(differences=differences)
     # An import replaces the state, so only the runs after the last one have led to it.
-    runs = _runs_since(lake, imported_before(lake))
+    first = imported_before(lake)
+    runs = [run for run in finished_runs(lake) if run[BATCH] >= first]
     stored = _parse_states(states_in(current_state_rows(lake)))
-    start_states = _states_before(lake, runs)
+    before = _states_before(lake, runs)
     # Without the starting states nothing can be replayed, but `balance_history` can be compared.
-    if start_states is None:
+    if before is None:
         verdict.untold = dict.fromkeys(sorted(stored), _IMPORT_DELETED if runs else _NOT_ROUTED)
-        _compare_history(lake, verdict, stored)
+        differences += _history_differences(lake, stored)
         return verdict
 
-    replay = _replay_lake(lake, last_run, runs, _Ends(start_states, stored), on_progress, at_once)
+    replay = _replay_lake(lake, last_run, runs, before, stored, on_progress, at_once)
+    rebuilt = replay.result
+    # A queue manager without outcomes to replay still has the state that it started with.
+    replayed = {**replay.before, **rebuilt.sender_states}
+    comparable = (stored.keys() | rebuilt.sender_states.keys()) - rebuilt.unreplayable.keys()
+    for qmgr in comparable:
+        states = (stored.get(qmgr, RoutingState()), replayed.get(qmgr, RoutingState()))
+        differences += _differences(qmgr, *states)
+    differences += _history_differences(lake, stored)
+    for (qmgr, key), routes in replay.bindings.items():
+        if routes:
+            differences.append(StateMismatch(qmgr, _describe_key(key), *routes))
+    for qmgr, count in replay.doubled.items():
+        differences.append(StateMismatch(qmgr, "messages routed twice", "0", str(count)))
+    differences.sort(key=lambda mismatch: mismatch.qmgr)
+    verdict.queue_managers = len(comparable)
     verdict.outcomes = replay.outcome_count
     verdict.bindings = len(replay.bindings)
-    _compare_states(verdict, stored, replay.result, replay.before)
-    _compare_history(lake, verdict, stored)
+    verdict.untold = dict(sorted(rebuilt.unreplayable.items()))
     if _stored_bindings(stored) and not lake.reads_directly(MESSAGES.name):
         verdict.untold["bindings"] = _BINDINGS_UNREAD
-    verdict.differences += _wrong_bindings(replay.bindings)
-    verdict.differences += replay.doubled
-    verdict.differences.sort(key=lambda mismatch: mismatch.qmgr)
     return verdict
 
 
-def _wrong_bindings(bindings: ComparedBindings) -> Iterator[StateMismatch]:
-    """Yield a verification failure for each binding whose last message took another route."""
-    for (qmgr, key), routes in bindings.items():
-        # `routes` is None if the binding agrees with its last message.
-        if routes:
-            yield StateMismatch(qmgr, _describe_key(key), *routes)
-
-
-class _Ends(NamedTuple):
-    """By queue manager, the states that a replay starts from, and those that it should reach."""
-
-    before: dict[str, RoutingState]
-    stored: dict[str, RoutingState]
-
-
-def _replay_lake(
+def _replay_lake(  # noqa: PLR0913, PLR0917
     lake: Lake,
     last_run: Mapping[str, Any],
     runs: Sequence[Mapping[str, Any]],
-    states: _Ends,
+    before: dict[str, RoutingState],
+    stored: Mapping[str, RoutingState],
     on_progress: OnProgress,
     at_once: int,
 ) -> "_Replay":
-    """Replay the outcomes and hops of some runs, a few queue managers at a time.
-
-    `last_run` is the newest row of `runs`. It supplies the ID under which batches are committed.
-    """
+    """Replay the outcomes and hops of some runs, a few queue managers at a time."""
     # Where the oldest outcomes cannot be replayed, the replay starts from a saved state instead.
     kept_from = max(_kept_from(lake), _current_rules_from(lake))
     start_positions, saved_states = _saved_before(lake, kept_from)
-
     # A restatement has replaced the outcomes of the runs before it, so those count as its batch.
     restated_batch = last_restatement(lake)
     application = run_after(last_run).once(OUTCOMES.name).application
     batch_ids = {run[BATCH] for run in runs}
     parts = OutcomeParts(lake, application, batch_ids, restated_batch, start_positions)
-    current_runs = [run for run in runs if run[BATCH] >= restated_batch]
-    resets_by_batch, used_snapshots = _resets_by_batch(lake, current_runs)
-    replay = _Replay(
-        lake,
-        stored=states.stored,
-        before=states.before | saved_states,
-        batches=resets_by_batch,
-        used_snapshots=used_snapshots,
-        is_whole=not imported_before(lake),
+    resets, used_snapshots = _resets_by_batch(
+        lake, [run for run in runs if run[BATCH] >= restated_batch]
     )
-
+    is_whole = not imported_before(lake)
+    replay = _Replay(lake, stored, before | saved_states, resets, used_snapshots, is_whole)
     # A sender that needs a saved state and has none cannot be replayed.
     replay.give_up(start_positions.keys() - saved_states.keys(), _NO_START)
-    for qmgrs in _with_progress(parts.senders(at_once), "queue managers", on_progress):
+    groups = parts.senders(at_once)
+    done = 0
+    total = sum(map(len, groups))
+    on_progress("queue managers", done, total)
+    for qmgrs in groups:
         replay.add(qmgrs, parts.of(qmgrs))
+        done += len(qmgrs)
+        on_progress("queue managers", done, total)
     replay.add_forwarded(kept_from, at_once)
     return replay
+
+
+def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
+    for table, batches in find_losses(lake).by_table().items():
+        listed = ", ".join(map(str, batches))
+        yield StateMismatch("", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair")
+    for table, (written, stored) in surplus_rows(lake).items():
+        yield StateMismatch("", f"rows of {table}", str(written), str(stored))
 
 
 def _parse_states(payloads: Mapping[str, bytes]) -> dict[str, RoutingState]:
@@ -297,31 +295,6 @@ def _saved_before(lake: Lake, time: int) -> tuple[dict[str, Position], dict[str,
     return starts, _parse_states(states_at(lake, saved_starts))
 
 
-def _with_progress(
-    parts: Sequence[list[str]], stage: str, on_progress: OnProgress
-) -> Iterator[list[str]]:
-    """Yield each group of queue managers, and report how many of them all are done."""
-    done = 0
-    total = sum(map(len, parts))
-    for part in parts:
-        on_progress(stage, done, total)
-        yield part
-        done += len(part)
-    on_progress(stage, done, total)
-
-
-class _ForwardedStart(NamedTuple):
-    """Where a replay with hops starts.
-
-    Attributes:
-        states: by queue manager. One without a suitable state is left out.
-        first_batch: the batch after these states; None = each is a saved state of its own time.
-    """
-
-    states: dict[str, RoutingState]
-    first_batch: int | None
-
-
 @dataclass
 class _Replay:
     """The states that the outcomes have led to so far, and the bindings that differ.
@@ -343,7 +316,7 @@ class _Replay:
     outcome_count: int = 0
     result: ReplayResult = field(default_factory=ReplayResult)
     bindings: ComparedBindings = field(default_factory=dict)
-    doubled: list[StateMismatch] = field(default_factory=list)
+    doubled: Counter[str] = field(default_factory=Counter)
 
     def give_up(self, qmgrs: Collection[str], why: str) -> None:
         """Note why some queue managers' states cannot be replayed."""
@@ -361,13 +334,13 @@ class _Replay:
         self.result.sender_states |= rebuilt.sender_states
         self.result.unreplayable |= rebuilt.unreplayable
 
-        states = {
-            qmgr: self.stored[qmgr]
-            for qmgr in qmgrs
-            if qmgr in self.stored and qmgr not in rebuilt.unreplayable
-        }
+        states = only_keys(self.stored, set(qmgrs) - rebuilt.unreplayable.keys())
         self.bindings |= compare_bindings(self.lake, states, outcomes, choices)
-        self._add_doubles(outcomes)
+        try:
+            self.doubled += count_doubled_messages(self.lake, outcomes)
+        except EngineError:
+            # Only Spark can read `messages`. The table's name takes the place of a queue manager.
+            self.give_up([MESSAGES.name], _UNREAD)
         self.outcome_count += len(outcomes.answer)
 
     def add_forwarded(self, kept_from: int, at_once: int) -> None:
@@ -380,7 +353,8 @@ class _Replay:
         # Also replay the queue managers that only `hops` shows to have forwarded puts. That is
         # skipped after an import, as `hops` may then have rows from before it.
         if self.lake.exists(HOPS.name) and self.is_whole:
-            qmgrs.update(_reached_by_later_hops(self.lake))
+            later_hops = self.lake.read(HOPS.name).where(F.col(hop_columns.HOP) > 1)
+            qmgrs.update(qmgr for (qmgr,) in distinct_rows(later_hops, hop_columns.AT_QMGR) if qmgr)
         if qmgrs:
             self._replay_with_hops(qmgrs, kept_from, at_once)
 
@@ -388,122 +362,38 @@ class _Replay:
         """Replace the replay of some queue managers' own puts by one that includes their hops."""
         lake = self.lake
         outcomes = outcomes_with_runs(lake).where(F.col(BATCH) >= imported_before(lake))
-        before, start_batch = self._saved_start(qmgrs, _hops_kept_from(lake, outcomes, kept_from))
+        # Hops may have been deleted whose outcomes remain.
+        oldest_hop = first_put_time(lake.read_or_empty(HOPS.name))
+        if oldest_hop > first_put_time(outcomes.where(F.col(HOP_LIMIT).isNotNull())):
+            kept_from = max(kept_from, oldest_hop)
+        positions, saved = _saved_before(lake, kept_from)
         # The first replay's reasons for giving up no longer apply.
-        self.result.unreplayable = {
-            qmgr: why for qmgr, why in self.result.unreplayable.items() if qmgr not in qmgrs
-        }
-        self.give_up(qmgrs - before.keys(), _NO_START)
-
-        replay = ForwardedReplay(lake, outcomes, self.batches)
-        doubt = self._why_hops_may_differ()
-        for group in replay.parts(before, at_once):
-            starts = {qmgr: before[qmgr] for qmgr in group}
-            self._add_forwarded_group(replay, starts, start_batch, doubt)
-
-    def _why_hops_may_differ(self) -> str:
-        """Return why a replay of hops can differ from a correct state; '' if it cannot."""
-        runs = self.lake.in_memory(RUNS.name, names=[_EXIT])
+        self.result.unreplayable = without_keys(self.result.unreplayable, qmgrs)
+        without_start = qmgrs & (positions.keys() - saved.keys())
+        self.give_up(without_start, _NO_START)
+        # A queue manager without a position is replayed from its very first put.
+        before = {**self.before, **saved}
+        # With a doubt, a queue manager that differs is listed as unreplayable, and not as a fault.
+        doubt = "" if snapshots_only_grew(self.batches) else _REORDERED
         # The plans of later hops may have to be made again, which is done without the exit.
-        if any(runs[_EXIT].to_pylist()):
-            return _EXIT_USED
-        return "" if snapshots_only_grew(self.batches) else _REORDERED
-
-    def _add_forwarded_group(
-        self,
-        replay: ForwardedReplay,
-        starts: Mapping[str, RoutingState],
-        start_batch: int | None,
-        doubt: str,
-    ) -> None:
-        """Replay some queue managers together with their forwarded hops, and keep the results.
-
-        `starts` has their states before the batch `start_batch`. If that is None, they are saved
-        states, each from its own time.
-
-        `doubt` is a reason why the replay may differ from a correct state, or ''. With one, a queue
-        manager that differs is listed as unreplayable, and not as a fault.
-        """
-        rebuilt, puts = replay.replay(starts, start_batch)
-        if puts:
-            # Bindings are not compared on a queue manager that cannot be replayed, or that has
-            # forwarded duplicate messages, because the order of its choices is then unknown.
-            left_out = rebuilt.unreplayable.keys() | replay.repeated
-            comparable = (self.stored.keys() & list(starts)) - left_out
-            states = {qmgr: self.stored[qmgr] for qmgr in comparable}
-            self.bindings |= compare_bindings(
-                self.lake, states, puts.outcomes, puts.choices, puts.turns
-            )
-        self.result.sender_states |= rebuilt.sender_states
-        self.result.unreplayable |= rebuilt.unreplayable
-
-        for qmgr, state in rebuilt.sender_states.items():
-            why = _REPEATED if qmgr in replay.repeated else doubt
-            if why and any(_differences(self.stored.get(qmgr, RoutingState()), state)):
-                self.result.unreplayable[qmgr] = why
-
-    def _saved_start(self, qmgrs: Collection[str], kept_from: int) -> _ForwardedStart:
-        """Return the states from which to replay the puts from `kept_from` on.
-
-        A queue manager that needs a saved state for that, and has none, is left out.
-        """
-        positions, saved = _saved_before(self.lake, kept_from)
-        # A queue manager without a position can be replayed from its very first put.
-        states = {
-            qmgr: self.before.get(qmgr, RoutingState()) for qmgr in qmgrs if qmgr not in positions
-        }
-        states |= {qmgr: saved[qmgr] for qmgr in qmgrs if qmgr in saved}
-        # If no sender needs a saved state, the replay covers all batches, from 0.
-        return _ForwardedStart(states, first_batch=None if positions else 0)
-
-    def _add_doubles(self, outcomes: Outcomes) -> None:
-        """Note a verification failure for each queue manager with messages routed twice."""
-        try:
-            doubled = count_doubled_messages(self.lake, outcomes)
-        except EngineError:
-            # Only Spark can read `messages`, so the check is reported as not possible. The table's
-            # name takes the place of a queue manager.
-            self.result.unreplayable[MESSAGES.name] = _UNREAD
-            return
-        for qmgr, count in doubled.items():
-            self.doubled.append(StateMismatch(qmgr, "messages routed twice", "0", str(count)))
-
-
-def _is_later_hop() -> Column:
-    return F.col(hop_columns.HOP) > 1
-
-
-def _reached_by_later_hops(lake: Lake) -> list[str]:
-    """Return the queue managers at which `hops` has forwarded puts."""
-    reached = lake.read(HOPS.name).where(_is_later_hop()).select(hop_columns.AT_QMGR)
-    return [qmgr for (qmgr,) in reached.distinct().collect() if qmgr]
-
-
-def _hops_kept_from(lake: Lake, outcomes: DataFrame, kept_from: int) -> int:
-    """Return the put time from which all hops can be replayed.
-
-    `kept_from` is that time for the outcomes. The result is later if hops were deleted whose
-    outcomes remain.
-    """
-    oldest_outcome = first_put_time(outcomes.where(F.col(HOP_LIMIT).isNotNull()))
-    oldest_hop = first_put_time(lake.read_or_empty(HOPS.name))
-    return max(kept_from, oldest_hop) if oldest_hop > oldest_outcome else kept_from
-
-
-def _lost_or_surplus(lake: Lake) -> Iterator[StateMismatch]:
-    """Yield a verification failure for each table that lacks routed rows or has too many."""
-    for table, batches in find_losses(lake).by_table().items():
-        listed = ", ".join(map(str, batches))
-        yield StateMismatch("", f"batches of {table}", _NOTHING, f"{listed}: run clwl state repair")
-    for table, (written, stored) in surplus_rows(lake).items():
-        yield StateMismatch("", f"rows of {table}", str(written), str(stored))
-
-
-def _runs_since(lake: Lake, batch_id: int) -> list[dict[str, Any]]:
-    """Return the batch ID and status of finished routing runs from `batch_id` on."""
-    runs = lake.in_memory(RUNS.name, names=[BATCH, c.STATUS]).to_pylist()
-    finished = [run for run in runs if run[BATCH] >= batch_id and run[c.STATUS] == DONE]
-    return sorted(finished, key=lambda run: int(run[BATCH]))
+        if any(lake.in_memory(RUNS.name)[_EXIT].to_pylist()):
+            doubt = _EXIT_USED
+        replay = ForwardedReplay(lake, outcomes, self.batches)
+        for group in replay.parts(qmgrs - without_start, at_once):
+            starts = {qmgr: before.get(qmgr, RoutingState()) for qmgr in group}
+            # If no sender needs a saved state, the replay covers all batches, from 0.
+            rebuilt, puts = replay.replay(starts, first_batch=None if positions else 0)
+            if puts:
+                # The order of a queue manager's choices is unknown if it has forwarded duplicates.
+                left_out = rebuilt.unreplayable.keys() | replay.repeated
+                states = only_keys(self.stored, set(group) - left_out)
+                self.bindings |= compare_bindings(lake, states, *puts)
+            self.result.sender_states |= rebuilt.sender_states
+            self.result.unreplayable |= rebuilt.unreplayable
+            for qmgr, state in rebuilt.sender_states.items():
+                why = _REPEATED if qmgr in replay.repeated else doubt
+                if why and any(_differences(qmgr, self.stored.get(qmgr, RoutingState()), state)):
+                    self.result.unreplayable[qmgr] = why
 
 
 def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoices:
@@ -512,21 +402,16 @@ def _choices_made(lake: Lake, outcomes: Outcomes, used: set[str]) -> AnswerChoic
     `used` has the names of the snapshots that the runs used.
     """
     # Put the snapshots in order of validity. Those that the catalog no longer dates come last.
-    dated = [name for name in _snapshots_by_validity(lake) if name in used]
+    heads = snapshot_catalog(lake).ordered
+    dated = [
+        head.snapshot_id
+        for head in heads
+        if head.valid_from is not None and head.snapshot_id in used
+    ]
     snapshots = [*dated, *sorted(used.difference(dated))]
     plan_ids = frozenset(outcomes.answers[c.PLAN_ID].to_pylist())
     scope = PlanScope(snapshots, plan_ids, lake_semantics(lake).by_factor)
-    # A queue manager's facts are its plans and other routing data, as a JSON document.
-    facts: Any = gather_facts(lake, scope).facts
-    documents = {row[c.QMGR]: parse_facts(row[FACTS]) for row in facts.to_pylist()}
-    return AnswerChoices(outcomes.answers, read_facts(documents, snapshots), snapshots)
-
-
-def _snapshots_by_validity(lake: Lake) -> list[str]:
-    """Return the names of the snapshots that have a `valid_from`, in the order they take effect."""
-    return [
-        head.snapshot_id for head in snapshot_catalog(lake).ordered if head.valid_from is not None
-    ]
+    return AnswerChoices.from_facts(outcomes.answers, gather_facts(lake, scope).facts, snapshots)
 
 
 def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, RoutingState] | None:
@@ -537,16 +422,12 @@ def _states_before(lake: Lake, runs: Sequence[Mapping[str, Any]]) -> dict[str, R
     """
     if imported_semantics(lake) is None:
         return {}
-    return _states_at_batch(lake, runs[0][BATCH]) if runs else None
-
-
-def _states_at_batch(lake: Lake, batch_id: int) -> dict[str, RoutingState] | None:
-    """Read the states before a batch; None if clean-up has deleted them."""
+    if not runs:
+        return None
     try:
-        states = states_before(lake, run_of_batch(lake, batch_id))
+        return _parse_states(states_before(lake, run_of_batch(lake, runs[0][BATCH])))
     except (EngineError, DeltaError, OSError, pa.ArrowException):
         return None
-    return _parse_states(states)
 
 
 def _resets_by_batch(
@@ -561,9 +442,7 @@ def _resets_by_batch(
     used: set[str] = set()
     for group in known_snapshots(lake, min(batch_ids, default=0)):
         # Each batch of a group used the first `count` of its names.
-        counts = {
-            batch_id: count for batch_id, count in group.counts.items() if batch_id in batch_ids
-        }
+        counts = only_keys(group.counts, batch_ids)
         if not counts:
             continue
         resets = read_resets(lake, consecutive_pairs(group.names))
@@ -573,30 +452,8 @@ def _resets_by_batch(
     return dict(sorted(by_batch.items())), used
 
 
-def _compare_states(
-    verdict: Verification,
-    stored: Mapping[str, RoutingState],
-    rebuilt: ReplayResult,
-    before: Mapping[str, RoutingState],
-) -> None:
-    """Add to `verdict` how stored and replayed routing states differ, except in bindings.
-
-    `before` has the states that the replay started from.
-    """
-    verdict.untold = dict(sorted(rebuilt.unreplayable.items()))
-    # A queue manager without outcomes to replay still has the state that it started with.
-    replayed = {**before, **rebuilt.sender_states}
-    comparable = (stored.keys() | rebuilt.sender_states.keys()) - rebuilt.unreplayable.keys()
-    for qmgr in sorted(comparable):
-        verdict.queue_managers += 1
-        stored_state = stored.get(qmgr, RoutingState())
-        replayed_state = replayed.get(qmgr, RoutingState())
-        differences = _differences(stored_state, replayed_state)
-        verdict.differences += [StateMismatch(qmgr, *difference) for difference in differences]
-
-
-def _differences(stored: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[str, str, str]]:
-    """Yield (what, stored, replayed) where two routing states differ, except in bindings."""
+def _differences(qmgr: str, stored: RoutingState, rebuilt: RoutingState) -> Iterator[StateMismatch]:
+    """Yield where two routing states differ, except in bindings."""
     numbers = (
         ("counter", stored.counter, rebuilt.counter),
         ("highest_put_seq", stored.highest_put_seq, rebuilt.highest_put_seq),
@@ -604,62 +461,42 @@ def _differences(stored: RoutingState, rebuilt: RoutingState) -> Iterator[tuple[
     )
     for what, stored_number, rebuilt_number in numbers:
         if stored_number != rebuilt_number:
-            yield what, str(stored_number), str(rebuilt_number)
-
+            yield StateMismatch(qmgr, what, str(stored_number), str(rebuilt_number))
     # `brought` has the snapshots whose resets of the round robin were applied.
     for snapshot_id in sorted(stored.brought ^ rebuilt.brought):
-        if snapshot_id in stored.brought:
-            yield f"reset of {snapshot_id}", "brought", _NOTHING
-        else:
-            yield f"reset of {snapshot_id}", _NOTHING, "brought"
-    yield from _balance_differences("", stored.balance, rebuilt.balance)
+        sides = ("brought", _NOTHING) if snapshot_id in stored.brought else (_NOTHING, "brought")
+        yield StateMismatch(qmgr, f"reset of {snapshot_id}", *sides)
+    yield from _balance_differences(qmgr, "channel", stored.balance, rebuilt.balance)
 
 
 Balance = Mapping[tuple[str, str], tuple[int, int]]
 
 
 def _balance_differences(
-    prefix: str, stored: Balance, rebuilt: Balance
-) -> Iterator[tuple[str, str, str]]:
-    """Yield (what, stored, replayed) for each channel whose round-robin counters differ.
-
-    Both map (destination, channel) to its sequence number and factor. `prefix` begins each `what`.
-    """
+    qmgr: str, what: str, stored: Balance, rebuilt: Balance
+) -> Iterator[StateMismatch]:
+    """Yield each (destination, channel) whose sequence number or factor differs."""
+    describe = "number {}, factor {}".format
     for dest_qmgr, channel in sorted(stored.keys() | rebuilt.keys()):
-        stored_text = _describe_counters(stored, dest_qmgr, channel)
-        rebuilt_text = _describe_counters(rebuilt, dest_qmgr, channel)
+        stored_text = describe(*stored.get((dest_qmgr, channel), (0, 0)))
+        rebuilt_text = describe(*rebuilt.get((dest_qmgr, channel), (0, 0)))
         if stored_text != rebuilt_text:
-            yield f"{prefix}channel {channel} to {dest_qmgr}", stored_text, rebuilt_text
+            yield StateMismatch(qmgr, f"{what} {channel} to {dest_qmgr}", stored_text, rebuilt_text)
 
 
-def _describe_counters(balance: Balance, dest_qmgr: str, channel: str) -> str:
-    number, factor = balance.get((dest_qmgr, channel), (0, 0))
-    return f"number {number}, factor {factor}"
-
-
-def _compare_history(lake: Lake, verdict: Verification, stored: Mapping[str, RoutingState]) -> None:
-    """Add the differences between `balance_history` and the stored states to `verdict`."""
-    history = _read_balance_history(lake)
+def _history_differences(lake: Lake, stored: Mapping[str, RoutingState]) -> Iterator[StateMismatch]:
+    """Yield where `balance_history` differs from the stored states."""
+    history: dict[str, dict[tuple[str, str], tuple[int, int]]] = defaultdict(dict)
+    for qmgr, dest_qmgr, channel, number, factor in as_tuples(lake.in_memory(BALANCE_HISTORY.name)):
+        history[qmgr][dest_qmgr, channel] = (number, factor)
     for qmgr, state in stored.items():
-        # The table has no row for a channel that was never chosen.
+        # The table has no row for a channel that was never chosen, whose number is 0.
         chosen = {
-            channel: (number, factor)
-            for channel, (number, factor) in state.balance.items()
-            if number > 0
+            channel: counters for channel, counters in state.balance.items() if counters[0] > 0
         }
-        differences = _balance_differences(
-            f"{BALANCE_HISTORY.name}: ", history.get(qmgr, {}), chosen
+        yield from _balance_differences(
+            qmgr, f"{BALANCE_HISTORY.name}: channel", history[qmgr], chosen
         )
-        verdict.differences += [StateMismatch(qmgr, *difference) for difference in differences]
-
-
-def _read_balance_history(lake: Lake) -> Mapping[str, Balance]:
-    """Return each queue manager's round-robin counters according to `balance_history`."""
-    history: dict[str, dict[tuple[str, str], tuple[int, int]]] = {}
-    for row in lake.in_memory(BALANCE_HISTORY.name).to_pylist():
-        qmgr, dest_qmgr, channel, number, factor = row.values()
-        history.setdefault(qmgr, {})[dest_qmgr, channel] = (number, factor)
-    return history
 
 
 _KEY: Final = "key"
@@ -716,9 +553,11 @@ def compare_bindings(
     The result has None for a binding that agrees, and otherwise the two routes as text.
     """
     bindings = _stored_bindings(states)
-    if not bindings:
+    all_messages = lake.dataset(MESSAGES.name) if bindings else None
+    # If only Spark can read the table, no binding is compared. The result of `verify` says so.
+    if all_messages is None:
         return {}
-    messages = _messages_with_keys(lake, bindings, turns)
+    messages = _messages_with_keys(all_messages, bindings, turns)
     last_answers = _last_answer_by_key(messages, outcomes, choices)
     answers = outcomes.answers.to_pylist()
 
@@ -728,8 +567,9 @@ def compare_bindings(
         answer = answers[answer_index]
         if answer[c.REASON] != 0:
             continue  # A put that failed on its route (R5) does not name the route.
-        stored = _route_names(binding.route)
-        taken = _answer_route(answer)
+        dest_qmgr, dest_object, channel, cluster, is_local = binding.route
+        stored = (dest_qmgr, dest_object, *((None, None) if is_local else (channel, cluster)))
+        taken = (answer[c.DEST_QMGR], answer[c.DEST_OBJECT], answer[c.CHANNEL], answer[c.CLUSTER])
         compared[binding.qmgr, binding.key] = None if stored == taken else (str(stored), str(taken))
     return compared
 
@@ -743,7 +583,7 @@ def _stored_bindings(states: Mapping[str, RoutingState]) -> list[_Binding]:
 
 
 def _messages_with_keys(
-    lake: Lake, bindings: Sequence[_Binding], turns: pa.Table | None
+    messages: Dataset, bindings: Sequence[_Binding], turns: pa.Table | None
 ) -> pa.Table:
     """Return the messages that may belong to one of these bound opens or message groups.
 
@@ -752,12 +592,14 @@ def _messages_with_keys(
     Grain: one row per message: (qmgr, put_seq, message_id, bind), `key` as an index into
     `bindings`, and `kind` BY_OPEN or BY_GROUP.
     """
-    messages = lake.dataset(MESSAGES.name)
-    # Only Spark can read the table, so no binding is compared. The result says so.
-    if messages is None:
-        return _no_messages_with_keys()
-
-    is_theirs = _is_from_senders_of(bindings, turns)
+    # A forwarded message is stored under the queue manager on which it was first put. Other
+    # senders' messages are not read, because open IDs repeat across queue managers.
+    senders = (
+        [binding.qmgr for binding in bindings]
+        if turns is None
+        else turns[c.QMGR].unique().to_pylist()
+    )
+    is_theirs = pc.utf8_trim(pc.field(c.QMGR), PADDING).isin(pa.array(set(senders), pa.string()))
     tables = []
     for kind in _BINDING_KINDS:
         of_kind = {
@@ -767,30 +609,11 @@ def _messages_with_keys(
         }
         if not of_kind:
             continue
-        id_type = lake.declared_schema(MESSAGES.name).field(kind.id_column).type
+        id_type = messages.schema.field(kind.id_column).type
         ids = pa.array([binding.key_id for binding in of_kind.values()], id_type)
         puts = _puts_with_ids(messages.filter(is_theirs), kind.id_column, ids, turns)
         tables.append(_match_bindings(puts, of_kind, ids, kind))
     return pa.concat_tables(tables)
-
-
-def _is_from_senders_of(bindings: Sequence[_Binding], turns: pa.Table | None) -> pc.Expression:
-    """Select the messages of the queue managers whose puts can have used these bindings.
-
-    The others are not read, because open IDs repeat across queue managers.
-    """
-    if turns is None:
-        senders = list({binding.qmgr for binding in bindings})
-    else:  # A forwarded message is stored under the queue manager on which it was first put.
-        senders = turns[c.QMGR].unique().to_pylist()
-    return pc.utf8_trim(pc.field(c.QMGR), PADDING).isin(pa.array(senders, pa.string()))
-
-
-def _no_messages_with_keys() -> pa.Table:
-    """Return an empty table with the columns of `_messages_with_keys`."""
-    no_numbers = pa.array([], pa.int64())
-    empty = MESSAGES.arrow((*MESSAGE_KEY, c.BIND)).empty_table()
-    return empty.append_column(_KEY, no_numbers).append_column(_KIND, no_numbers)
 
 
 def _puts_with_ids(
@@ -909,19 +732,6 @@ def _last_answer_by_key(
     return dict(zip(binding[order].tolist(), answer[order].tolist(), strict=True))
 
 
-def _route_names(route: Route) -> tuple[Any, ...]:
-    """Return a route's (queue manager, object, channel, cluster); the last two None if local."""
-    dest_qmgr, dest_object, channel, cluster, is_local = route
-    if is_local:
-        return dest_qmgr, dest_object, None, None
-    return dest_qmgr, dest_object, channel, cluster
-
-
-def _answer_route(answer: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the (queue manager, object, channel, cluster) to which a message was routed."""
-    return tuple(answer[name] for name in (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER))
-
-
 def _describe_key(key: BindingKey) -> str:
     """Describe a binding in words, such as `binding of open 7 to Q1 at QM2`."""
     by_group, key_id, object_name, object_qmgr = key
@@ -1010,12 +820,18 @@ def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
     first_hops = hops.where(F.col(hop_columns.HOP) == 1).withColumn(
         c.QMGR, F.col(hop_columns.AT_QMGR)
     )
+    # An ending can have several rows. `hops` repeats the FINAL columns of the first, the worst.
+    endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
+    ending = [hop_columns.ENDING_ID, *hop_columns.FINAL]
+    ended = (
+        hops.where(F.col(hop_columns.DISPOSITION).isNotNull()).select(c.QMGR, *ending).distinct()
+    )
     leaves_its_qmgr = F.col(c.DEST_QMGR) != F.col(hop_columns.AT_QMGR)
     problems = {
         "first hops that differ from their outcomes": _surplus(first_hops, outcomes, _COPIED),
         **_broken_links(hops),
         "local hops to another queue manager": hops.where(F.col(c.IS_LOCAL) & leaves_its_qmgr),
-        "hops that differ from their endings": _differing_from_endings(lake, hops),
+        "hops that differ from their endings": _surplus(ended, endings, ending, once=False),
     }
     for problem, rows in problems.items():
         for qmgr, count in sorted(rows.groupBy(c.QMGR).count().collect(), key=str):
@@ -1025,7 +841,13 @@ def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
 def _broken_links(hops: DataFrame) -> dict[str, DataFrame]:
     """Return, by problem, the hops that do not continue or are not continued by another."""
     hop = F.col(hop_columns.HOP)
-    arrivals = _one_row_per_arrival(hops.where(hop > 1))
+    later_hops = hops.where(hop > 1)
+    # A put to a topic has a row for each copy. They share AT_SEQ, the number of the arrival.
+    is_copy = F.col(hop_columns.ENDS).eqNullSafe(End.TOPIC.value)
+    is_copy |= F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
+    arrival = [*_MESSAGE, hop_columns.HOP, hop_columns.AT_QMGR, hop_columns.AT_SEQ]
+    publications = later_hops.where(is_copy).select(*arrival).distinct()
+    arrivals = later_hops.where(~is_copy).select(*arrival).union(publications)
 
     # Each hop that does not end its path, and so has a null ENDS, announces the next one.
     announced = hops.where(F.col(hop_columns.ENDS).isNull()).withColumn(hop_columns.HOP, hop + 1)
@@ -1041,28 +863,6 @@ def _broken_links(hops: DataFrame) -> dict[str, DataFrame]:
             announced_at, arrivals, [*key, hop_columns.AT_QMGR]
         ),
     }
-
-
-def _one_row_per_arrival(later_hops: DataFrame) -> DataFrame:
-    """Return the keys of later hops, with a single row for all copies of a publication."""
-    # A put to a topic has a row for each copy. They share AT_SEQ, the number of the arrival.
-    is_copy = F.col(hop_columns.ENDS).eqNullSafe(End.TOPIC.value)
-    is_copy |= F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
-    arrival = [*_MESSAGE, hop_columns.HOP, hop_columns.AT_QMGR, hop_columns.AT_SEQ]
-    publications = later_hops.where(is_copy).select(*arrival).distinct()
-    return later_hops.where(~is_copy).select(*arrival).union(publications)
-
-
-def _differing_from_endings(lake: Lake, hops: DataFrame) -> DataFrame:
-    """Return the hops whose copy of their ending matches no row of `hop_endings`.
-
-    Each result row is a (qmgr, hash of the compared columns, count), as from `_surplus`.
-    """
-    # An ending can have several rows. `hops` repeats the FINAL columns of the first, the worst.
-    endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
-    columns = [hop_columns.ENDING_ID, *hop_columns.FINAL]
-    ended = hops.where(F.col(hop_columns.DISPOSITION).isNotNull())
-    return _surplus(ended.select(c.QMGR, *columns).distinct(), endings, columns, once=False)
 
 
 def _surplus(

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import LAKE_PROPERTIES, TABLES
 
 _TABLES: Final = "replaced_tables"
 _CHECKPOINTS: Final = "replaced_checkpoints"
@@ -31,9 +31,7 @@ def remove_replaced(lake: Lake, *, dry_run: bool) -> list[str]:
     for checkpoint in checkpoints:
         lake.remove_folder(f"{lake.checkpoint_root}/{checkpoint}")
     # The names are forgotten, because a user's own table may take one of them later.
-    for name, removed in ((_TABLES, tables), (_CHECKPOINTS, checkpoints)):
-        if removed:
-            lake.write_property(name, "[]")
+    lake.delete(LAKE_PROPERTIES.name, "name", _TABLES, _CHECKPOINTS)
     return tables
 
 

@@ -20,12 +20,12 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 
 from clwl_spark.lakehouse.runs.progress import BATCH
-from clwl_spark.lakehouse.runs.runs import DONE
+from clwl_spark.lakehouse.runs.runs import finished_runs
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.rows import Row
-from clwl_spark.tables import JOB_JOURNAL, RUNS
+from clwl_spark.tables import JOB_JOURNAL
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.runs import (
@@ -43,7 +43,6 @@ _CHANGED: Final = "CHANGED"
 _REPORTED: Final = "REPORTED"
 _BEGINNING: Final = from_epoch_micros(FIRST)
 _RUN_COLUMNS: Final = (
-    BATCH,
     c.STATUS,
     RESTATES,
     OLDEST_PUT_TIME,
@@ -127,7 +126,7 @@ def open_journal(lake: Lake) -> None:
 
     The first job then reports only what changes from now on, and not the lake's whole history.
     """
-    if _entries(lake):
+    if lake.count(JOB_JOURNAL.name):
         return
 
     # A job that finds nothing new repeats the last report. So this one names the last ordinary run,
@@ -146,10 +145,9 @@ def record_changed(lake: Lake, times: TimeRanges) -> None:
 
     Nothing is written if the lake has no journal, because then no daily job has run on it.
     """
-    if times and _entries(lake):
-        # The ranges are sorted, and the job compares everything from the first one on.
-        start, _ = times.ranges[0]
-        _append(lake, {c.KIND: _CHANGED, "since": from_epoch_micros(start)})
+    if times and lake.count(JOB_JOURNAL.name):
+        # The job compares everything from the first changed time on.
+        _append(lake, {c.KIND: _CHANGED, "since": from_epoch_micros(times.start)})
 
 
 def unreported_changes(
@@ -167,9 +165,8 @@ def unreported_changes(
     runs = _finished_runs(lake)
     changes = _changes_after(lake, entries, runs, delivery)
     last_report = entries[-1]
-    if changes.runs or changes.changed_since or not may_repeat:
-        return changes
-    if delivery and delivery != last_report[LOAD_ID]:
+    is_other_delivery = delivery and delivery != last_report[LOAD_ID]
+    if changes.runs or changes.changed_since or is_other_delivery or not may_repeat:
         return changes
 
     if len(entries) == 1:  # This report is written by `open_journal`, and not by a job.
@@ -206,15 +203,20 @@ def _changes_after(
     jobs = reports[1:]
     feed = _feed_of(delivery)
     jobs_of_feed = [job for job in jobs if _feed_of(job[LOAD_ID]) == feed] or jobs
-    return Changes(
+    changes = Changes(
         since=min([*changed_times, *first_routed], default=None),
         runs=new_runs,
-        found_after=jobs[-1]["recorded_at"] if jobs else None,
-        known_causes=jobs_of_feed[-1]["causes"] if jobs else None,
         delivery=delivery,
         changed_since=min(changed_times, default=None),
         newest_put=max(filter(None, (run[NEWEST_PUT_TIME] for run in runs)), default=None),
-        feed_found_after=jobs_of_feed[-1]["recorded_at"] if jobs else None,
+    )
+    if not jobs:
+        return changes
+    return replace(
+        changes,
+        found_after=jobs[-1]["recorded_at"],
+        feed_found_after=jobs_of_feed[-1]["recorded_at"],
+        known_causes=jobs_of_feed[-1]["causes"],
         known_deliveries={job[LOAD_ID] for job in jobs if job[LOAD_ID]},
         known_problems=_reported_problems(lake, jobs),
     )
@@ -275,9 +277,8 @@ def _finished_runs(lake: Lake) -> list[Row]:
 
     The new messages of a restatement get a row of their own, because all of them need a verdict.
     """
-    runs = lake.in_memory(RUNS.name, names=_RUN_COLUMNS).sort_by(BATCH).to_pylist()
-    parts = (part for run in runs if run[c.STATUS] == DONE for part in (_new_part(run), run))
-    return [run for run in parts if run["messages"]]
+    runs = finished_runs(lake, *_RUN_COLUMNS)
+    return [part for run in runs for part in (_new_part(run), run) if part["messages"]]
 
 
 def _new_part(run: Row) -> Row:
@@ -300,6 +301,6 @@ def _entries(lake: Lake) -> list[Row]:
 
 def _append(lake: Lake, entry: Row) -> None:
     """Add an entry to the journal, with the next ID and the current time."""
-    entry_id = 1 + max((earlier["entry_id"] for earlier in _entries(lake)), default=0)
+    entry_id = 1 + max(lake.in_memory(JOB_JOURNAL.name)["entry_id"].to_pylist(), default=0)
     row = {**entry, "entry_id": entry_id, "recorded_at": datetime.now(UTC)}
     lake.append(JOB_JOURNAL.name, pa.Table.from_pylist([row], lake.arrow_schema(JOB_JOURNAL.name)))

@@ -50,11 +50,9 @@ class DirectPath:
     file: str
 
     def fingerprint(self) -> tuple[object, ...] | None:
-        """Return a value that changes when the file is written; None if it is missing."""
         return files.fingerprint(self.file)
 
     def write_new(self, text: str) -> bool:
-        """Create the file; return False if it exists."""
         if is_store(self.file):
             return files.write_new(self.file, text)
         # `files.write_new` would use a hard link, which a platform's volume does not support.
@@ -66,11 +64,9 @@ class DirectPath:
         return True
 
     def write_over(self, text: str) -> None:
-        """Overwrite the file."""
         files.write_over(self.file, text)
 
     def delete(self) -> None:
-        """Delete the file if it exists."""
         files.delete_file(self.file)
 
 
@@ -217,7 +213,7 @@ def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
         with suppress(OSError):  # The first write explains why the folder is unusable.
             Path(folder).mkdir(parents=True, exist_ok=True)
     with ExitStack() as stack:
-        is_locked = _lock_folder(lake, table, stack, busy)
+        is_locked = not lake.in_catalog and _lock_folder(lake.path(table), stack, busy)
         heartbeat = None if is_locked else _heartbeat_file(lake, table)
         if heartbeat:
             if is_another_alive(heartbeat):
@@ -228,12 +224,9 @@ def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
         yield
 
 
-def _lock_folder(lake: Lake, table: str, stack: ExitStack, busy: LakeBusyError) -> bool:
-    """Lock a table's folder; return False if it is not local or cannot be locked.
-
-    The lock lasts until `stack` is closed. If another process has it, raise `busy`.
-    """
-    path = "" if lake.in_catalog else _local_folder(lake.path(table))
+def _lock_folder(location: str, stack: ExitStack, busy: LakeBusyError) -> bool:
+    """Lock a folder until `stack` closes; return False if it is not local or cannot be locked."""
+    path = _local_folder(location)
     if not path:
         return False
     folder = os.open(path, os.O_RDONLY)
@@ -243,8 +236,7 @@ def _lock_folder(lake: Lake, table: str, stack: ExitStack, busy: LakeBusyError) 
     except OSError as error:
         if error.errno in _LOCK_IS_TAKEN:
             raise busy from None
-        # The file system does not support locks.
-        return False
+        return False  # The file system does not support locks.
     return True
 
 

@@ -13,30 +13,28 @@ starts, and its `upto` the one at which it ends. A lake numbers its *batches* fo
 Spark numbers *micro-batches* from 0 in each checkpoint, which starts at the run's `first_batch`.
 
 A *transaction* is Delta's ID of a write. `run.once(table)` gives it: an `application` that is the
-same for all batches, and the batch ID as its version. A parameter `runs` has the rows of that
-table.
+same for all batches, and the batch ID as its version.
 """
 
-from collections.abc import Mapping
+import math
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 import pyarrow.compute as pc
-from pyarrow.dataset import Dataset, dataset
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.runs.run_record import IntakeMark, Run
-from clwl_spark.lakehouse.runs.runs import DONE, run_after, run_of_batch
+from clwl_spark.lakehouse.runs.runs import finished_runs, newest_run, run_after, run_of_batch
 from clwl_spark.lakehouse.store.delta_log import Offsets, undone_by_restore
 from clwl_spark.lakehouse.store.history import has_changes_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import NO_TRANSACTION
 from clwl_spark.lakehouse.store.retention import transaction_lifetime
+from clwl_spark.rows import Row, without_empty
 from clwl_spark.spark.files import hadoop_path
 from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTER_MEMORY, RUNS
-from clwl_spark.tables import columns as c
 
 
 def is_all_routed(lake: Lake, run: Run) -> bool:
@@ -176,8 +174,6 @@ NO_BATCH: Final = -1
 """Comes before the first batch."""
 _COUNTED: Final = {OUTCOMES.name: "outcomes", REJECTED_MESSAGES.name: "rejected"}
 """The tables to which a batch appends, and the column of `runs` that counts those rows."""
-_STARTED: Final = "started_at"
-"""Null for a batch that is not compared."""
 _RESTORE: Final = (
     "restore the folders of all the lake's tables from the same backup (Delta's RESTORE is not "
     "enough, because a restored table ignores writes that it has seen before), or start again in "
@@ -205,7 +201,7 @@ class Losses:
             REJECTED_MESSAGES.name: self.rejected,
             ROUTER_MEMORY.name: self.memory,
         }
-        return {table: batches for table, batches in lost.items() if batches}
+        return without_empty(lost)
 
 
 def require_no_losses(lake: Lake, *, may_write: bool = False) -> None:
@@ -217,9 +213,7 @@ def require_no_losses(lake: Lake, *, may_write: bool = False) -> None:
         "run `clwl state repair`, which routes those messages again and recreates the same rows"
     )
     remedy = repair if lake.backend.shows_files else _RESTORE
-    lost_by_table = find_losses(lake, may_write=may_write).by_table()
-    if lost_by_table:
-        table, batches = next(iter(lost_by_table.items()))
+    for table, batches in find_losses(lake, may_write=may_write).by_table().items():
         raise LakeStateError(
             f"table {table} of lake {lake.root} has lost batch {batches[0]} of the "
             f"routing results, although the log of routing runs (table {RUNS.name}) "
@@ -235,37 +229,31 @@ def find_losses(lake: Lake, *, may_write: bool = False) -> Losses:
     Raises:
         LakeStateError: `runs` or `messages` is older than the other tables.
     """
-    newest_rows = lake.greatest(RUNS.name, BATCH)
+    last_run = newest_run(lake)
     state_batch = state_batch_id(lake)
-    last_batch = newest_rows[0][BATCH] if newest_rows else NO_BATCH
+    last_batch = last_run[BATCH] if last_run else NO_BATCH
     if state_batch > last_batch:
         evidence = f"table {ROUTER_MEMORY.name} already has batch {state_batch}"
         raise _table_behind_error(lake, RUNS.name, evidence, last_batch)
-    if not newest_rows:
+    if last_run is None:
         return Losses()
-
-    last_run = newest_rows[0]
     _require_routed_version(lake, last_run)
-    runs = _runs_in_memory(lake)
     # Every batch with outcomes writes a state, so those after the newest state are lost.
-    memory = _finished_batches(runs, state_batch, "outcomes")
+    memory = finished_batches_after(lake, state_batch)
     if not (lake.backend.shows_transactions or may_write):
         return Losses(memory=memory)
     find = _lost_results if lake.backend.shows_transactions else _newest_batch_if_lost
-    outcomes, rejected = (find(lake, table, runs, last_run) for table in _COUNTED)
-    return Losses(outcomes, rejected, memory)
+    outcomes = find(lake, OUTCOMES.name, last_run)
+    return Losses(outcomes, find(lake, REJECTED_MESSAGES.name, last_run), memory)
 
 
-def _lost_results(
-    lake: Lake, table: str, runs: Dataset, last_run: Mapping[str, Any]
-) -> tuple[int, ...]:
+def _lost_results(lake: Lake, table: str, last_run: Row) -> tuple[int, ...]:
     """Return the IDs of the finished batches whose rows `outcomes` or `rejected_messages` has lost.
 
     A batch is lost if it is newer than the table's last Delta transaction. If the table has too few
     rows, a batch is also lost if a RESTORE has undone it, or if the table has no transactions
     although the batch's cannot have expired. `last_run` is the newest row of `runs`.
     """
-    count_column = _COUNTED[table]
     application = run_after(last_run).once(table).application
     newest_batch = lake.newest_transaction(table, application)
     if newest_batch > last_run[BATCH]:
@@ -274,13 +262,13 @@ def _lost_results(
 
     lost: set[int] = set()
     if newest_batch != NO_TRANSACTION:
-        lost.update(_finished_batches(runs, newest_batch, count_column))
+        lost.update(finished_batches_after(lake, newest_batch, table))
     # The next two signs are not proof by themselves, so they count only if rows are missing.
-    if _lacks_rows(lake, table, runs):
+    if _lacks_rows(lake, table):
         if newest_batch == NO_TRANSACTION:
-            lost.update(_not_expired(lake, table, runs))
+            lost.update(_not_expired(lake, table))
         undone = undone_by_restore(lake.path(table), application)
-        lost |= undone.intersection(_finished_batches(runs, NO_BATCH, count_column))
+        lost |= undone.intersection(finished_batches_after(lake, NO_BATCH, table))
     return tuple(sorted(lost))
 
 
@@ -307,28 +295,27 @@ def ends_before(lake: Lake, run: Run, table: str) -> bool:
     """
     if may_have_expired(lake, run, table):
         return False
-    runs = _runs_in_memory(lake)
-    return lake.count(table) == _rows_written(runs, table, pc.field(BATCH) < run.batch_id)
+    return lake.count(table) == _rows_written(lake, table, before=run.batch_id)
 
 
 def surplus_rows(lake: Lake) -> dict[str, tuple[int, int]]:
     """Return (rows written, rows found) for each table that has more rows than routing wrote."""
-    runs = _runs_in_memory(lake)
     surplus = {}
     for table in _COUNTED:
-        written = _rows_written(runs, table)
+        written = _rows_written(lake, table)
         stored = lake.count(table)
         if stored > written:
             surplus[table] = (written, stored)
     return surplus
 
 
-def finished_batches_after(lake: Lake, batch_id: int) -> tuple[int, ...]:
-    """Return the IDs of the finished routing batches after `batch_id` that produced outcomes.
-
-    A repair uses them to check that a stored routing state has not missed a batch.
-    """
-    return _finished_batches(_runs_in_memory(lake), batch_id, "outcomes")
+def finished_batches_after(
+    lake: Lake, batch_id: int, table: str = OUTCOMES.name
+) -> tuple[int, ...]:
+    """Return the sorted IDs of the finished batches after one that wrote any rows to a table."""
+    column = _COUNTED[table]
+    runs = finished_runs(lake, column)
+    return tuple(run[BATCH] for run in runs if run[BATCH] > batch_id and run[column])
 
 
 def require_matching_checkpoint(lake: Lake, run: Run) -> None:
@@ -358,7 +345,7 @@ def state_batch_id(lake: Lake) -> int:
     return NO_BATCH if greatest is None else int(greatest)
 
 
-def _require_routed_version(lake: Lake, row: Mapping[str, Any]) -> None:
+def _require_routed_version(lake: Lake, row: Row) -> None:
     """Raise if `messages` was rolled back to before the version that a `row` of `runs` has read."""
     newest = newest_mark(lake)
     routed_version = row["messages_version"]
@@ -385,70 +372,47 @@ def _table_behind_error(lake: Lake, table: str, evidence: str, last: int) -> Lak
     )
 
 
-def _newest_batch_if_lost(
-    lake: Lake, table: str, runs: Dataset, last_run: Mapping[str, Any]
-) -> tuple[int, ...]:
+def _newest_batch_if_lost(lake: Lake, table: str, last_run: Row) -> tuple[int, ...]:
     """Return the ID of the last batch that wrote to a table, in a tuple, if the table has lost it.
 
     Otherwise the tuple is empty. The batch is lost if the table does not know its transaction,
     although that cannot have expired, and rows are missing. Spark can check only that batch.
     """
-    batches = _finished_batches(runs, NO_BATCH, _COUNTED[table])
+    batches = finished_batches_after(lake, NO_BATCH, table)
     if not batches:
         return ()
     newest = batches[-1]
     transaction = replace(run_after(last_run), batch_id=newest).once(table)
     is_lost = (
         not lake.backend.probe_transaction(table, transaction)
-        and _lacks_rows(lake, table, runs)
-        and newest in _not_expired(lake, table, runs)
+        and _lacks_rows(lake, table)
+        and newest in _not_expired(lake, table)
     )
     return (newest,) if is_lost else ()
 
 
-def _runs_in_memory(lake: Lake) -> Dataset:
-    """Read each routing run's batch ID, status and row counts into an Arrow dataset."""
-    names = [BATCH, c.STATUS, _STARTED, *_COUNTED.values()]
-    return dataset(lake.in_memory(RUNS.name, names=names))
-
-
-def _lacks_rows(lake: Lake, table: str, runs: Dataset) -> bool:
+def _lacks_rows(lake: Lake, table: str) -> bool:
     """Return whether a table has fewer rows than routing wrote. They may be deleted on purpose."""
-    written = _rows_written(runs, table)
+    written = _rows_written(lake, table)
     return written > 0 and lake.count(table) < written
 
 
-def _rows_written(runs: Dataset, table: str, condition: pc.Expression | None = None) -> int:
-    """Sum the rows that the selected runs have written to a table.
-
-    `condition` selects rows of `runs`; None = all.
-    """
-    count_column = _COUNTED[table]
-    return int(pc.sum(runs.to_table([count_column], filter=condition)[count_column]).as_py() or 0)
+def _rows_written(lake: Lake, table: str, before: float = math.inf) -> int:
+    """Sum the rows that the batches before some batch have written to a table."""
+    column = _COUNTED[table]
+    runs = finished_runs(lake, column)
+    return sum(run[column] or 0 for run in runs if run[BATCH] < before)
 
 
-def _not_expired(lake: Lake, table: str, runs: Dataset) -> tuple[int, ...]:
-    """Return the finished batches whose Delta transactions a table must still know.
-
-    These are the batches that wrote to it too recently for their transactions to have expired.
-    """
-    start_times = runs.to_table([BATCH, _STARTED])
-    expired = start_times.filter(pc.field(_STARTED) <= _expired_before(lake, table))
-    newest_expired = max(expired[BATCH].to_pylist(), default=NO_BATCH)
-    return _finished_batches(runs, newest_expired, _COUNTED[table])
+def _not_expired(lake: Lake, table: str) -> tuple[int, ...]:
+    """Return the finished batches that wrote to a table too recently for it to have forgotten."""
+    limit = _expired_before(lake, table)
+    runs = lake.in_memory(RUNS.name, names=[BATCH, "started_at"])
+    expired = runs.filter(pc.field("started_at") <= limit)[BATCH].to_pylist()
+    return finished_batches_after(lake, max(expired, default=NO_BATCH), table)
 
 
 def _expired_before(lake: Lake, table: str) -> datetime:
     """Return the time before which a table may have forgotten the transactions of its writes."""
     properties = lake.properties(table) if lake.exists(table) else {}
     return datetime.now(UTC) - transaction_lifetime(properties)
-
-
-def _finished_batches(runs: Dataset, after_batch: int, count: str) -> tuple[int, ...]:
-    """Return the sorted IDs of the finished batches after `after_batch` that wrote any rows.
-
-    `count` names the column of `runs` that counts those rows: "outcomes" or "rejected".
-    """
-    is_finished = (pc.field(c.STATUS) == DONE) & (pc.field(count) > 0)
-    rows = runs.to_table([BATCH], filter=is_finished & (pc.field(BATCH) > after_batch))
-    return tuple(sorted(rows[BATCH].to_pylist()))

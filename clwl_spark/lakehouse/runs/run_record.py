@@ -61,7 +61,6 @@ class RunSummary:
     own_opens: int = 0
 
     def to_json(self) -> dict[str, Any]:
-        """Return a routing run's counts for the output of `clwl route --json`."""
         return {name: getattr(self, name) for name in RunSummary.__slots__}
 
 
@@ -209,9 +208,7 @@ class Run:
         `keys_as_of` has the versions of `outcomes` and `rejected_messages`, if the batch finds its
         messages by comparing keys with them.
         """
-        name = f"buckets-{self.router_id}"
-        if operator in _PREFIXES:
-            name = f"{_PREFIXES[operator]}{self.router_id}"
+        name = _PREFIXES.get(operator, "buckets-") + self.router_id
         if self.batch_id:
             name += f"{_FROM}{self.batch_id}"
         if keys_as_of:
@@ -270,5 +267,4 @@ class Note:
 
     @property
     def _folder(self) -> str:
-        """The folder, next to the checkpoint, in which a batch leaves rows for the driver."""
         return f"{self.lake.checkpoint_root}/{self.name}-{self.run.router_id}"

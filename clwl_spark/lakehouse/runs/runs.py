@@ -5,9 +5,6 @@ The next run then uses the same snapshots for the same batch, and so produces th
 
 To *claim* a batch is to add its RUNNING row. A *mark* is a version of the table `messages`: a batch
 starts after `taken`, and its *end* is `upto`.
-
-A restatement's row has its period in RESTATES. `memory_version` is the version of `router_memory`
-that a batch starts from.
 """
 
 import json
@@ -110,7 +107,8 @@ def begin_run(
         if last[c.STATUS] == RUNNING:
             run = _run_from_row(lake, last)
             return replace(run, upto=run.upto or _reached_end(lake, run))
-        run = next_run(lake, last)
+        run = run_after(last)
+        run = replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
     snapshots = usable_snapshots(lake, only_checked=only_checked)
     return replace(
@@ -138,15 +136,6 @@ def _first_run(lake: Lake, requested: SemanticsOptions) -> Run:
         router_id=f"{BUCKETS}-{uuid.uuid4().hex}",
         started_at=datetime.now(UTC),
     )
-
-
-def next_run(lake: Lake, last: Mapping[str, Any]) -> Run:
-    """Build the record of the routing run that follows the row `last` of `runs`.
-
-    It starts where that run ended, or at UNKNOWN if `messages` has been rolled back since.
-    """
-    run = run_after(last)
-    return replace(run, taken=verified_mark(lake, run.taken, last["finished_at"]))
 
 
 def verified_mark(
@@ -198,7 +187,7 @@ def detach_checkpoint(lake: Lake, row: Mapping[str, Any]) -> None:
             "that is recorded only in the Spark checkpoint. Run `clwl route` once to record it "
             "in the lake, then retry"
         )
-    _write_row(lake, {**row, _CHECKPOINT: None})
+    write_row(lake, {**row, _CHECKPOINT: None})
 
 
 def _end_mark(row: Mapping[str, Any]) -> IntakeMark | None:
@@ -231,11 +220,6 @@ def written_end(lake: Lake, run: Run) -> IntakeMark | None:
     return _recorded_end(lake, run) or _reached_end(lake, run)
 
 
-def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
-    """Return the end of a run's batch as its row of `runs` now has it; None if it has none yet."""
-    return next(map(_end_mark, _find_rows(lake, run)), None)
-
-
 def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
     """Return the end that a killed run had predicted for its batch, if a retry has to keep it.
 
@@ -250,10 +234,14 @@ def _reached_end(lake: Lake, run: Run) -> IntakeMark | None:
     return None if outcomes.isEmpty() and rejected.isEmpty() else run.expected
 
 
-def _find_rows(lake: Lake, run: Run) -> list[dict[str, Any]]:
-    """Read a routing run's row from table `runs`, as a list that is empty if there is none."""
-    rows = lake.rows(RUNS.name, _BATCH, [run.batch_id])
-    return [row for row in rows if row[c.RUN_ID] == run.run_id]
+def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
+    """Return the end of a run's batch as its row of `runs` now has it; None if it has none yet."""
+    return next(map(_end_mark, _find_rows(lake, run)), None)
+
+
+def _find_rows(lake: Lake, run: Run) -> list[Row]:
+    """Return a run's row of `runs`, as a list that is empty if there is none."""
+    return lake.rows(RUNS.name, c.RUN_ID, [run.run_id])
 
 
 def write_end(lake: Lake, run: Run) -> None:
@@ -273,12 +261,10 @@ def write_end(lake: Lake, run: Run) -> None:
 
 
 def update_claim(lake: Lake, run: Run) -> None:
-    """Rewrite an unfinished routing run's row in table `runs` with its current details."""
     lake.merge(RUNS.name, _build_row(lake, run, RunSummary(run.run_id), RUNNING))
 
 
 def lake_busy_error(lake: Lake) -> LakeBusyError:
-    """Build the error for a lake that another run is routing."""
     return LakeBusyError(
         f"lake {lake.root} is being routed by another run of `clwl route` or `clwl restate`. Wait "
         "for it to finish. If it was killed, run the command again to resume its work"
@@ -302,7 +288,6 @@ def _require_same_semantics(lake: Lake, first: Semantics, requested: SemanticsOp
 
 
 def previous_run(lake: Lake, run: Run) -> Run:
-    """Read from table `runs` the routing run that came before this one."""
     return run_of_batch(lake, run.batch_id - 1)
 
 
@@ -328,11 +313,15 @@ def first_batch(lake: Lake) -> int:
     return int(lake.read_property(FIRST_BATCH) or 0)
 
 
+def finished_runs(lake: Lake, *names: str) -> list[Row]:
+    """Return the batch ID and some other columns of the finished runs, oldest first."""
+    runs = lake.in_memory(RUNS.name, c.STATUS, [DONE], names=[_BATCH, *names])
+    return list(runs.sort_by(_BATCH).to_pylist())
+
+
 def last_restatement(lake: Lake) -> int:
     """Return the ID of the last finished batch that routed past messages again, or 0."""
-    rows = lake.in_memory(RUNS.name, names=[_BATCH, c.STATUS, RESTATES])
-    restatements = rows.filter(rows[RESTATES].is_valid()).to_pylist()
-    return max((int(run[_BATCH]) for run in restatements if run[c.STATUS] == DONE), default=0)
+    return max((run[_BATCH] for run in finished_runs(lake, RESTATES) if run[RESTATES]), default=0)
 
 
 def _run_from_row(lake: Lake, row: dict[str, Any]) -> Run:
@@ -390,11 +379,11 @@ def write_stream_metrics(lake: Lake, run: Run, metrics: Mapping[str, int]) -> No
     """
     if metrics:
         (row,) = _find_rows(lake, run)
-        _write_row(lake, {**row, _STREAM: list(metrics.items())})
+        write_row(lake, {**row, _STREAM: list(metrics.items())})
 
 
-def _write_row(lake: Lake, row: Mapping[str, Any]) -> None:
-    """Upsert a row of table `runs`, given as a mapping."""
+def write_row(lake: Lake, row: Mapping[str, Any]) -> None:
+    """Insert or replace a row of `runs`."""
     lake.merge(RUNS.name, pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name)))
 
 
@@ -418,7 +407,6 @@ def abandon(lake: Lake, run: Run) -> None:
 def _build_row(
     lake: Lake, run: Run, summary: RunSummary, status: str, stream: Mapping[str, int] | None = None
 ) -> pa.Table:
-    """Return a run's row for `runs`, with a status and its counts."""
     row = {
         c.RUN_ID: run.run_id,
         _BATCH: run.batch_id,
@@ -465,7 +453,6 @@ def _input_cells(run: Run) -> dict[str, Any]:
 
 
 def _setting_cells(run: Run) -> dict[str, Any]:
-    """Return the cells of `runs` with the semantics and options that a run routes with."""
     semantics = run.semantics
     return {
         "algorithm": semantics.algorithm.value,
@@ -480,7 +467,6 @@ def _setting_cells(run: Run) -> dict[str, Any]:
 
 
 def _result_cells(run: Run, summary: RunSummary) -> dict[str, Any]:
-    """Return the cells of `runs` with a run's counts and put times."""
     return {
         "messages": summary.messages,
         "outcomes": summary.outcomes,
@@ -594,7 +580,6 @@ def _strictest(runs: Sequence[Row], requested: Duplicates) -> Duplicates:
 
 
 def _settings_newest_first(lake: TableSource) -> list[Row]:
-    """Return the rows of `runs` with their settings, newest first."""
     names = ("batch_id", "outcomes_version", _BY_ID, NEWEST_PUT_TIME, RESTATES, *_SETTINGS)
     oldest_first = lake.in_memory(RUNS.name, names=names).sort_by(_BATCH).to_pylist()
     # A default that has changed since is not passed on, because nobody chose it.
@@ -611,17 +596,14 @@ def _runs_in_period(runs: Sequence[Row], period: Period) -> Iterator[Row]:
 
     `runs` must be ordered newest first.
     """
-    start = _period_start(period)
+    start = FIRST if period.since is None else period.since
     for run in runs:
         if run[NEWEST_PUT_TIME] and to_epoch_micros(run[NEWEST_PUT_TIME]) >= start:
             yield run
-        if run[RESTATES] and _period_start(Period.from_text(run[RESTATES])) <= start:
-            return  # This restatement has replaced what all earlier runs wrote for the period.
-
-
-def _period_start(period: Period) -> int:
-    """Return the start of a put-time range in microseconds; the earliest time if it has none."""
-    return FIRST if period.since is None else period.since
+        if run[RESTATES]:
+            since = Period.from_text(run[RESTATES]).since
+            if since is None or since <= start:
+                return  # This restatement has replaced what all earlier runs wrote for the period.
 
 
 def _with_settings_of(runs: Sequence[Row], options: RouteOptions) -> RouteOptions:

@@ -1,16 +1,10 @@
 """Why a lake's outcomes differ from those of a fresh lake with the same inputs, and since when.
 
-Every `route` asks, so the answer comes from the small tables. `data_changes` has the changes to
-past data that routing cannot see in the other tables.
+Every `route` asks, so the answer comes from the ledger. `data_changes` has the changes to past data
+that routing cannot see in the other tables.
 
 A put outside the credible times comes from a wrong clock. It is routed or rejected like any other,
 but it does not make other puts late or stale.
-
-A change in `data_changes` is STALE if the results from its put time on are out of date, and
-RESTATING if their hops are incomplete. EXPIRED records that older messages were deleted, and EARLY
-a change that is dated before the credible times. In `runs`, STALE_FROM is the earliest put time of
-a run's late messages, and RESTATES is set for a restatement. Integer times are in microseconds.
-FIRST is before all times, and LAST after all.
 """
 
 import time
@@ -26,7 +20,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.progress import BATCH
-from clwl_spark.lakehouse.runs.runs import DONE
+from clwl_spark.lakehouse.runs.runs import finished_runs, last_restatement
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.listing import KnownSnapshots, known_snapshots
 from clwl_spark.mq.vocabulary import RejectError
@@ -34,10 +28,11 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import DATA_CHANGES, MESSAGES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.runs import CHANGE_ID, NEWEST_PUT_TIME, RESTATES, STALE_FROM, ChangeKind
+from clwl_spark.tables.runs import CHANGE_ID, NEWEST_PUT_TIME, STALE_FROM, ChangeKind
 from clwl_spark.tables.timestamps import (
     DAY,
     FIRST,
+    LAST,
     SECOND,
     WRONG_CLOCK,
     format_timestamp,
@@ -55,6 +50,11 @@ def credible_from(lake: Lake, horizon: datetime | None) -> int:
     snapshots = snapshot_catalog(lake, or_empty=True).refs
     first_day = snapshots[0].valid_from // DAY * DAY if snapshots else FIRST
     return first_day if horizon is None else max(first_day, to_epoch_micros(horizon) - WRONG_CLOCK)
+
+
+def first_midnight_from(time: int) -> int:
+    """Round a time up to a UTC midnight, where routing states are saved and restatements begin."""
+    return (time + DAY - 1) // DAY * DAY
 
 
 def credible_until(lake: Lake) -> int:
@@ -83,22 +83,19 @@ def recorded_changes(lake: Lake, *kinds: ChangeKind) -> list[Change]:
 
     A change that was dated before all snapshots (EARLY) counts as STALE once one covers its time.
     """
-    changes = [Change(**row) for row in lake.in_memory(DATA_CHANGES.name).to_pylist()]
-    if any(change.kind == ChangeKind.EARLY for change in changes):
-        credible = _credible_from(lake, changes)
-        for index, change in enumerate(changes):
-            if change.kind == ChangeKind.EARLY and to_epoch_micros(change.put_time) >= credible:
-                changes[index] = change._replace(kind=ChangeKind.STALE.value)
-    return [change for change in changes if change.kind in kinds]
+    rows = lake.in_memory(DATA_CHANGES.name).to_pylist()
+    early = [row for row in rows if row[c.KIND] == ChangeKind.EARLY]
+    credible = credible_from(lake, expired_before(lake)) if early else LAST
+    for row in early:
+        if to_epoch_micros(row[c.PUT_TIME]) >= credible:
+            row[c.KIND] = ChangeKind.STALE.value
+    return [Change(**row) for row in rows if row[c.KIND] in kinds]
 
 
-def _credible_from(lake: Lake, rows: Sequence[Change]) -> int:
-    """Return the put time before which a timestamp is blamed on a wrong clock.
-
-    `rows` are from `data_changes`. The latest expiry among them is taken as the horizon.
-    """
-    horizons = (change.put_time for change in rows if change.kind == ChangeKind.EXPIRED)
-    return credible_from(lake, max(horizons, default=None))
+def expired_before(lake: Lake) -> datetime | None:
+    """Return the put time before which `clwl maintain` has deleted the messages, if it has."""
+    expiries = lake.in_memory(DATA_CHANGES.name, c.KIND, [ChangeKind.EXPIRED.value])
+    return max(expiries[c.PUT_TIME].to_pylist(), default=None)
 
 
 def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
@@ -107,7 +104,7 @@ def record_stale(lake: Lake, times: Collection[int], reason: str) -> None:
     A time that is too early to be credible is logged separately as EARLY. It makes nothing stale
     unless a snapshot covers it later.
     """
-    credible = _credible_from(lake, recorded_changes(lake, ChangeKind.EXPIRED))
+    credible = credible_from(lake, expired_before(lake))
     marks = [
         (ChangeKind.EARLY, from_epoch_micros(put_time)) for put_time in times if put_time < credible
     ]
@@ -126,7 +123,6 @@ def record_change(lake: Lake, kind: ChangeKind, put_time: datetime, reason: str)
 
 
 def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], reason: str) -> None:
-    """Append a row to `data_changes`, the log of changes to past data, per (kind, put time)."""
     rows = [
         Change(uuid.uuid4().hex, kind.value, put_time, reason, datetime.now(UTC))
         for kind, put_time in marks
@@ -135,7 +131,6 @@ def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], re
 
 
 def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
-    """Delete entries from `data_changes`, the log of changes to past data."""
     if changes:
         lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
 
@@ -157,7 +152,6 @@ def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None
         yield
 
 
-_COLUMNS: Final = (BATCH, c.STATUS, NEWEST_PUT_TIME, STALE_FROM, RESTATES)
 ROUTED_LATE: Final = "messages or snapshots arrived after later puts were routed"
 """The reason of the causes that a run itself has found."""
 
@@ -169,7 +163,6 @@ class StaleCause(NamedTuple):
     reason: str
 
     def to_json(self) -> dict[str, str]:
-        """Return since when and why stored routing results are out of date, for `--json`."""
         return {"since": format_timestamp(self.since), "reason": self.reason}
 
 
@@ -182,7 +175,11 @@ def stale_causes(lake: Lake) -> list[StaleCause]:
     causes = {StaleCause(change.put_time, change.reason) for change in changes}
 
     # Further causes follow from comparing the runs with today's snapshots.
-    runs = _runs_since_restatement(lake)
+    # A restatement answers for all earlier results, so the runs before it no longer matter.
+    restated = last_restatement(lake)
+    runs = [
+        run for run in finished_runs(lake, NEWEST_PUT_TIME, STALE_FROM) if run[BATCH] >= restated
+    ]
     if runs:
         causes.update(_late_causes(runs), _changed_snapshots(lake, runs), _covered_rejects(lake))
 
@@ -196,20 +193,22 @@ def _from_horizon_on(lake: Lake, causes: set[StaleCause]) -> set[StaleCause]:
 
     Its own start is too early for a restatement, and so are the steps of its timeline.
     """
-    expiries = recorded_changes(lake, ChangeKind.EXPIRED)
-    if not (causes and expiries):
+    expired = expired_before(lake)
+    if not (causes and expired):
         return causes
-    kept_from = to_epoch_micros(max(change.put_time for change in expiries))
+    kept_from = to_epoch_micros(expired)
     ordered = snapshot_catalog(lake, or_empty=True).ordered
-    heads = [head for head in ordered if head.changed_tables is None]
-    starts = [head.valid_from for head in heads if head.valid_from and head.valid_from < kept_from]
+    starts = [
+        head.valid_from
+        for head in ordered
+        if head.changed_tables is None and head.valid_from and head.valid_from < kept_from
+    ]
     if not starts or starts.count(max(starts)) == 1:
         return causes
     start = from_epoch_micros(max(starts))
     if all(cause.since != start for cause in causes):
         return causes
-    # Routing states are saved by day, so a restatement begins at a midnight.
-    first_day = from_epoch_micros((kept_from + DAY - 1) // DAY * DAY)
+    first_day = from_epoch_micros(first_midnight_from(kept_from))
     return {
         cause._replace(since=first_day) if start <= cause.since < first_day else cause
         for cause in causes
@@ -235,17 +234,6 @@ def _ingested_again(lake: Lake, time_by_reason: Mapping[str, datetime]) -> Itera
         if dropped_from is not None and snapshot.valid_from < to_epoch_micros(dropped_from):
             reason = f"snapshot {snapshot.snapshot_id} was ingested again with an earlier start"
             yield StaleCause(from_epoch_micros(snapshot.valid_from), reason)
-
-
-def _runs_since_restatement(lake: Lake) -> list[Row]:
-    """Return the finished runs from the last restatement on, or all if there was none, in order.
-
-    A restatement answers for all earlier results, so the runs before it no longer matter.
-    """
-    rows = lake.in_memory(RUNS.name, names=_COLUMNS).sort_by(BATCH).to_pylist()
-    finished = [run for run in rows if run[c.STATUS] == DONE]
-    restatements = [index for index, run in enumerate(finished) if run[RESTATES]]
-    return finished[max(restatements, default=0) :]
 
 
 def _late_causes(runs: Sequence[Row]) -> list[StaleCause]:
@@ -319,7 +307,7 @@ class _NewestPuts:
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
     """Yield a reason to reroute messages rejected for lack of a snapshot, if one now exists."""
     snapshots = snapshot_catalog(lake).refs
-    if not snapshots or not _has_rejected_any(lake):
+    if not (snapshots and any(lake.in_memory(RUNS.name)["rejected"].to_pylist())):
         return
     put_time = F.unix_micros(c.PUT_TIME)
     covered_from = snapshots[0].valid_from
@@ -334,8 +322,3 @@ def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:
     if first_put is not None:
         reason = "a snapshot now covers messages that were rejected"
         yield StaleCause(from_epoch_micros(first_put), reason)
-
-
-def _has_rejected_any(lake: Lake) -> bool:
-    runs = lake.in_memory(RUNS.name, names=["rejected"])
-    return any(runs["rejected"].to_pylist())

@@ -141,9 +141,7 @@ def states_in(table: pa.Table) -> dict[str, bytes]:
 
 def _require_current_format(table: pa.Table) -> None:
     """Raise if any of these rows of `router_memory` has a state that this release cannot parse."""
-    other_versions = {
-        version for version in table[VERSION].to_pylist() if version != SENDER_STATE_VERSION
-    }
+    other_versions = set(table[VERSION].to_pylist()) - {SENDER_STATE_VERSION}
     if other_versions:
         raise LakeStateError(
             f"the saved routing state (table {ROUTER_MEMORY.name}) is in format version "
@@ -210,7 +208,16 @@ def state_chains(lake: Lake, current: Mapping[str, bytes] | None = None) -> dict
     `current` has the serialized current states, if the caller has read them.
     """
     rows = lake.in_memory(SAVED_STATES.name, names=(c.QMGR, *POSITION_COLUMNS))
-    return build_chains(rows, _brief_states(lake) if current is None else current)
+    columns = [_as_numbers(rows[name]) for name in POSITION_COLUMNS]
+    saved: dict[str, set[Position]] = defaultdict(set)
+    for qmgr, put_seq, *span in zip(rows[c.QMGR].to_pylist(), *columns, strict=True):
+        saved[qmgr].add(Position(put_seq, Span(*span)))
+    chains: dict[str, Chain] = {}
+    for qmgr, payload in (_brief_states(lake) if current is None else current).items():
+        now = Position(*read_state_position(payload, qmgr))
+        # A sender that is at ORIGIN has routed nothing, so none of its saved states applies.
+        chains[qmgr] = [ORIGIN] if now == ORIGIN else _link_states(saved[qmgr], now)
+    return chains
 
 
 def _brief_states(lake: Lake) -> dict[str, bytes]:
@@ -229,23 +236,6 @@ def _brief_states(lake: Lake) -> dict[str, bytes]:
 
     rows = lake.read(ROUTER_MEMORY.name).select(PAYLOAD, c.QMGR, VERSION)
     return states_in(to_arrow(rows.mapInArrow(shorten, rows.schema)))
-
-
-def build_chains(rows: pa.Table, current: Mapping[str, bytes]) -> dict[str, Chain]:
-    """Build each sender's chain from `rows` of `saved_states`, and its `current` state."""
-    columns = [_as_numbers(rows[name]) for name in POSITION_COLUMNS]
-    saved: dict[str, set[Position]] = defaultdict(set)
-    for qmgr, put_seq, after, oldest, newest in zip(
-        rows[c.QMGR].to_pylist(), *columns, strict=True
-    ):
-        saved[qmgr].add(Position(put_seq, Span(after, oldest, newest)))
-
-    chains: dict[str, Chain] = {}
-    for qmgr, payload in current.items():
-        now = Position(*read_state_position(payload, qmgr))
-        # A sender that is at ORIGIN has routed nothing, so none of its saved states applies.
-        chains[qmgr] = [ORIGIN] if now == ORIGIN else _link_states(saved[qmgr], now)
-    return chains
 
 
 def _as_numbers(column: pa.ChunkedArray) -> list[int]:
@@ -316,28 +306,21 @@ def states_at(lake: Lake, positions: Mapping[str, Position]) -> dict[str, bytes]
     if not wanted:
         return states
 
-    for qmgr, payload in _saved_payloads(lake, wanted):
+    put_seqs = sorted({put_seq for _, put_seq, _ in wanted})
+    names = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, PAYLOAD)
+    rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names)
+    put_times = _as_numbers(rows[c.PUT_TIME])
+    keys = zip(rows[c.QMGR].to_pylist(), rows[c.PUT_SEQ].to_pylist(), put_times, strict=True)
+    for (qmgr, put_seq, put_time), cell in zip(keys, rows[PAYLOAD], strict=True):
+        if (qmgr, put_seq, put_time) not in wanted:
+            continue
+        payload = cell.as_py()
         other_payload = states.setdefault(qmgr, payload)
         # Two states can have the same position, because late forwarded puts change neither its
         # put_seq nor its time. The later one has counted more forwarded puts.
         if other_payload != payload:
             states[qmgr] = max(payload, other_payload, key=_forwarded_arrivals)
     return states
-
-
-def _saved_payloads(lake: Lake, wanted: set[tuple[str, int, int]]) -> Iterator[tuple[str, bytes]]:
-    """Yield (queue manager, serialized state) for the wanted rows of `saved_states`.
-
-    `wanted` has their (qmgr, put_seq, put_time).
-    """
-    put_seqs = sorted({put_seq for _, put_seq, _ in wanted})
-    names = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, PAYLOAD)
-    rows = lake.in_memory(SAVED_STATES.name, c.PUT_SEQ, put_seqs, names=names)
-    put_times = _as_numbers(rows[c.PUT_TIME])
-    keys = zip(rows[c.QMGR].to_pylist(), rows[c.PUT_SEQ].to_pylist(), put_times, strict=True)
-    for index, (qmgr, put_seq, put_time) in enumerate(keys):
-        if (qmgr, put_seq, put_time) in wanted:
-            yield qmgr, rows[PAYLOAD][index].as_py()
 
 
 def _forwarded_arrivals(payload: bytes) -> int:

@@ -10,14 +10,14 @@ import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.runs import imported_before, imported_semantics
-from clwl_spark.lakehouse.runs.staleness import credible_from, record_stale
+from clwl_spark.lakehouse.runs.staleness import credible_from, first_midnight_from, record_stale
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.rules import SemanticsOptions
 from clwl_spark.mq.vocabulary import NullOpenId
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.tables import RUNS
 from clwl_spark.tables.runs import OLDEST_PUT_TIME
-from clwl_spark.tables.timestamps import DAY, to_epoch_micros
+from clwl_spark.tables.timestamps import to_epoch_micros
 
 _PROPERTY: Final = "null_open_id"
 
@@ -64,6 +64,5 @@ def _mark_all_stale(lake: Lake) -> None:
     oldest_kept = horizon(lake)
     starts = [to_epoch_micros(first_put), credible_from(lake, oldest_kept)]
     if oldest_kept:
-        # A restatement begins at a midnight, and needs all puts from then on.
-        starts.append((to_epoch_micros(oldest_kept) + DAY - 1) // DAY * DAY)
+        starts.append(first_midnight_from(to_epoch_micros(oldest_kept)))
     record_stale(lake, [max(starts)], "null_open_id was set to shared")

@@ -31,6 +31,7 @@ Selecting rows:
 
 - `periods` and `time_ranges`: put times, as conditions by which readers skip files.
 - `lookups`: the part of a growing table that a period's rows refer to.
+- `groups`: divides files or rows into groups of a limited size.
 - `stored_changes`: rebuilds the snapshots that are stored as changes.
 
 Finding what has changed:

@@ -3,9 +3,6 @@
 delta-rs sees a table's log and files. Spark shows only what its SQL offers, so `SparkBackend` is
 the common minimum and `DeltaRsBackend` adds to it. `Lake` chooses the writer of rows per table
 (`local_writes` or `spark_tables`), because a local table can have features that need Spark.
-
-A transaction is the ID of an idempotent write: Delta's txnAppId and txnVersion. A mirror is the
-driver's copy of a table's log (`mirror`). A copy holds what Spark has read (`table_copies`).
 """
 
 from dataclasses import dataclass
@@ -104,10 +101,7 @@ class SparkBackend:
         return bool(self.mirror(table)) or load_if_exists(self.lake, table) is not None
 
     def is_known_absent(self, table: str) -> bool:
-        """Return whether a table certainly does not exist, without asking Spark.
-
-        Only Spark can see these tables, so the answer is always False.
-        """
+        """Return whether a table certainly does not exist, without asking Spark."""
         return False
 
     def identity(self, table: str) -> tuple[str, int] | None:
@@ -129,7 +123,7 @@ class SparkBackend:
         but appends. Finding out can take a Spark job, so it is done only while the stream may still
         read its first batch (`is_early`).
         """
-        if not is_early:
+        if not (is_early or self.shows_files):
             return False
         folder = self.log_folder(table, first_version=0)
         if folder:
@@ -156,7 +150,7 @@ class SparkBackend:
         return has_transaction_by_spark(self.lake, TABLES[table], transaction)
 
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Do nothing: only delta-rs records a Delta transaction ID without rows, or reads one."""
+        """Record a transaction in an empty commit. Spark cannot, and does nothing."""
 
     def may_have_written(self, table: str, access: AccessedPaths) -> bool:
         """Return whether this process may have committed to a table.
@@ -167,21 +161,15 @@ class SparkBackend:
         return not is_embedded(self.lake.spark) or self.lake.path(table) in access.written
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """Return an empty list, because Spark cannot list the files that commits appended.
-
-        The list is only used to detect files that VACUUM has deleted, so Spark skips that check.
-        """
+        """List the (path, rows) of the files appended between two versions, if they are known."""
         return []
 
     def takes_files(self, table: str) -> bool:
-        """Return whether ready-made Parquet files can be committed directly to a Delta table.
-
-        Only delta-rs can commit them, so the answer is always False.
-        """
+        """Return whether ready-made Parquet files can be committed directly to a table."""
         return False
 
     def unknown_features(self, table: str) -> list[str]:
-        """Return no unsupported Delta table features, because Spark can rewrite any table."""
+        """Return a table's features that this back end cannot rewrite."""
         return []
 
     def compact_small_files(self, table: str) -> None:
@@ -196,10 +184,7 @@ class SparkBackend:
         return self.lake.spark
 
     def can_list(self, folder: str) -> bool:
-        """Return whether this process can list a checkpoint folder without Apache Spark.
-
-        This back end leaves all listings to Spark, so the answer is always False.
-        """
+        """Return whether this process can list a checkpoint folder without Apache Spark."""
         return False
 
 
@@ -215,81 +200,55 @@ class DeltaRsBackend(SparkBackend):
         """Return None, because the table itself can be read."""
 
     def log_folder(self, table: str, first_version: int) -> str:
-        """Return the table's own folder, where this process can read all commits in its log."""
         return self.lake.path(table)
 
     def open_log(self, table: str) -> DeltaTable | None:
-        """Open a table's newest version with delta-rs; None if it is missing or unreadable."""
         return open_table(self.lake.path(table))
 
     def has_table(self, table: str) -> bool:
         return has_log(self.lake.path(table))
 
     def is_known_absent(self, table: str) -> bool:
-        """Return whether a table has no local folder, or in an object store no Delta log."""
         return local_reads.is_absent(self.lake.path(table))
 
     def identity(self, table: str) -> tuple[str, int] | None:
-        """Return Delta's ID of a table, and its newest version; None if its log is unreadable."""
         try:
             return identity_of(self.lake.path(table))
         except (DeltaError, OSError):
             return None
 
-    def streams_from_start(self, table: str, *, is_early: bool) -> bool:
-        """Return whether the log has only appends, so that a stream can start at version 0.
-
-        Reading the log takes no Spark job here, so `is_early` does not matter.
-        """
-        return local_reads.is_only_appended(self.lake.path(table))
-
     def newest_transaction(self, table: str, application: str) -> int:
-        """Return the newest txnVersion of a txnAppId in a Delta log; NO_TRANSACTION if none."""
         folder = self.lake.path(table)
         delta = open_table(folder)
         return NO_TRANSACTION if delta is None else newest_transaction(folder, delta, application)
 
     def probe_transaction(self, table: str, transaction: Transaction) -> bool:
-        """Return whether a Delta log has a txnAppId at the given txnVersion or a later one."""
         return self.newest_transaction(table, transaction.application) >= transaction.version
 
     def mark(self, table: str, transaction: Transaction) -> None:
-        """Record an idempotent write's ID (txnAppId, txnVersion) in an empty Delta commit."""
         mark_transaction(self.lake.path(table), transaction.application, transaction.version)
 
     def appended_files(self, table: str, after: int, upto: int) -> list[tuple[str, int]]:
-        """List the (path, row count) of files appended after one version and up to another.
-
-        If `after` is negative, these are all the files of version `upto`.
-        """
-        # Both readers give None if the log cannot show the files, and then none is listed.
-        if after < 0:
-            return local_reads.active_files(self.lake.path(table), upto) or []
         added = local_reads.new_files(self.lake.path(table), after, upto)
         return [] if added is None else added.appended
 
     def takes_files(self, table: str) -> bool:
-        """Return whether ready-made Parquet files can be committed directly to a Delta table."""
         folder = self.lake.path(table)
         # delta-rs misreads some characters in a folder's name. `why_unwritable` is blank if the
         # table's columns, constraints and features allow such a commit.
         return not has_unsafe_name(folder) and not why_unwritable(folder, TABLES[table])
 
     def unknown_features(self, table: str) -> list[str]:
-        """Return the features in the table's protocol that this package does not support."""
         delta = self.open_log(table)
         return [] if delta is None else unknown_features(delta)
 
     def compact_small_files(self, table: str) -> None:
-        """Compact a Delta table if it has enough small files. A failure is only logged."""
         compact_in_passing(self.lake.path(table))
 
     def session_for(self, folder: str) -> SparkSession | None:
-        """Return the Spark session to read a checkpoint folder at a URI; None for a local one."""
         return self.lake.spark if is_uri(folder) else None
 
     def can_list(self, folder: str) -> bool:
-        """Return whether a folder is local, or in an object store while the engine is embedded."""
         return not is_uri(folder) or (is_store(folder) and is_embedded(self.lake.spark))
 
 

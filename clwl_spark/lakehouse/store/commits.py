@@ -1,16 +1,11 @@
-"""Add data files that were written without Spark to a Delta table, in one commit.
-
-A `Transaction`'s `application` is Delta's txnAppId, and its `version` the txnVersion. `Table` is
-our declaration of a table, and `DeltaTable` the stored one.
-"""
+"""Add data files that were written without Spark to a Delta table, in one commit."""
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-import pyarrow as pa
 from deltalake import DeltaTable
 from deltalake.transaction import AddAction, RemoveAction
 
@@ -49,16 +44,13 @@ def why_unreadable(folder: str, table: Table) -> str:
     delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
-
-    features = unreadable_features(delta)
-    mistyped = wrong_columns(column_types(delta), table)
     # The values of a partition column are only in the log, so the files would lack them.
-    reasons = [
-        *_partition_reasons(partitions_among(delta, table.names)),
-        *_type_reasons(mistyped),
-        *(f"needs a Delta reader that supports {feature}" for feature in features),
-    ]
-    return f"{table.name} {reasons[0]}" if reasons else ""
+    if partitions := partitions_among(delta, table.names):
+        return f"{table.name} is partitioned by {partitions[0]}"
+    if mistyped := wrong_columns(column_types(delta), table):
+        return f"{table.name} has other types in {', '.join(mistyped)}"
+    features = unreadable_features(delta)
+    return f"{table.name} needs a Delta reader that supports {features[0]}" if features else ""
 
 
 def why_unwritable(folder: str, table: Table) -> str:
@@ -66,69 +58,37 @@ def why_unwritable(folder: str, table: Table) -> str:
     delta = open_table(folder)
     if delta is None:
         return f"{folder} is not a table in a local folder"
+    return next((f"{table.name} {reason}" for reason in _obstacles(delta, table)), "")
 
-    features = unwritable_features(delta)
-    reasons = [
-        *_partition_reasons(delta.metadata().partition_columns),
-        *_schema_reasons(delta, table),
-        *_constraint_reasons(delta, table),
-        *(f"needs a Delta writer that supports {feature}" for feature in features),
+
+def _obstacles(delta: DeltaTable, table: Table) -> Iterator[str]:
+    for name in delta.metadata().partition_columns:
+        yield f"is partitioned by {name}"
+    actual_types = column_types(delta)
+    mistyped = [
+        column.name
+        for column in table.columns
+        # A table may lack the optional columns, which are added later.
+        if (column.name in actual_types or not column.optional)
+        and actual_types.get(column.name) != column.type
     ]
-    return f"{table.name} {reasons[0]}" if reasons else ""
-
-
-def _partition_reasons(partition_columns: Sequence[str]) -> list[str]:
-    """Return the phrase "is partitioned by X" for each partition column, for an error."""
-    return [f"is partitioned by {column}" for column in partition_columns]
-
-
-def _type_reasons(columns: Sequence[str]) -> list[str]:
-    """Return a list with the phrase "has other types in" these columns; empty without any."""
-    return [f"has other types in {', '.join(columns)}"] if columns else []
-
-
-def _schema_reasons(delta: DeltaTable, table: Table) -> list[str]:
-    """Describe a Delta table's wrong column types and extra NOT NULL columns, for an error."""
-    reasons = _type_reasons(_mistyped_columns(delta, table))
-
+    if mistyped:
+        yield f"has other types in {', '.join(mistyped)}"
     # Our files have no values for the columns that a user added.
     fields = delta.schema().fields
     extra = [field.name for field in fields if field.name not in table.names and not field.nullable]
     if extra:
-        reasons.append(f"has additional NOT NULL columns: {', '.join(extra)}")
-    return reasons
-
-
-def _mistyped_columns(delta: DeltaTable, table: Table) -> list[str]:
-    """Return the declared columns that a Delta table has in another type, or lacks but needs."""
-    actual_types = column_types(delta)
-    mistyped = []
-    for column in table.columns:
-        # A table may lack the optional columns, which are added later.
-        may_be_absent = column.optional and column.name not in actual_types
-        if not may_be_absent and actual_types.get(column.name) != column.type:
-            mistyped.append(column.name)
-    return mistyped
-
-
-def _constraint_reasons(delta: DeltaTable, table: Table) -> list[str]:
-    """Describe the CHECKs and invariants that a user added to a Delta table, for an error.
-
-    Nothing checks the rows of ready-made files. Routing writes only values that our own CHECKs
-    allow, but they may break a user's.
-    """
-    checks = [
-        f"has the constraint {name}"
-        for name in delta.metadata().configuration
-        if name.startswith(CONSTRAINT) and name not in declared_properties(table)
-    ]
-    fields = json.loads(delta.schema().to_json())["fields"]
-    invariants = [
-        f"has an invariant on {field['name']}"
-        for field in fields
-        if "delta.invariants" in field["metadata"]
-    ]
-    return checks + invariants
+        yield f"has additional NOT NULL columns: {', '.join(extra)}"
+    # Nothing checks the rows of ready-made files. Routing writes only values that our own CHECKs
+    # allow, but they may break a user's.
+    for name in delta.metadata().configuration:
+        if name.startswith(CONSTRAINT) and name not in declared_properties(table):
+            yield f"has the constraint {name}"
+    for field in fields:
+        if "delta.invariants" in field.metadata:
+            yield f"has an invariant on {field.name}"
+    for feature in unwritable_features(delta):
+        yield f"needs a Delta writer that supports {feature}"
 
 
 def commit_files(
@@ -193,7 +153,7 @@ def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile])
         return
 
     paths = [join_path(folder, file.name) for file in files]
-    column = _first_column_with_null(paths, required)
+    column = next(_columns_with_null(paths, required), None)
     if column:
         for path in paths:
             delete_file(path)
@@ -204,17 +164,11 @@ def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile])
         )
 
 
-def _first_column_with_null(paths: Sequence[str], columns: Sequence[str]) -> str | None:
-    """Return the first of the columns that a Parquet file lacks or has a null in, if any."""
+def _columns_with_null(paths: Sequence[str], columns: Sequence[str]) -> Iterator[str]:
+    """Yield the columns that a Parquet file has a null in. One that it lacks is read as nulls."""
     for path in paths:
         with parquet_file(path) as parquet:
             for batch in parquet.iter_batches(columns=columns):
-                with_nulls = [column for column in columns if _has_null(batch, column)]
-                if with_nulls:
-                    return with_nulls[0]
-    return None
-
-
-def _has_null(batch: pa.RecordBatch, column: str) -> bool:
-    """Return whether a batch has a null in a column. A column that it lacks is read as nulls."""
-    return column not in batch.schema.names or batch[column].null_count > 0
+                for name in columns:
+                    if name not in batch.schema.names or batch[name].null_count:
+                        yield name

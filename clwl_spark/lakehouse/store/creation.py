@@ -45,6 +45,10 @@ _FIRST_COMMIT: Final = f"{0:020}.json"
 _LAST_CHECKPOINT: Final = "_last_checkpoint"
 
 
+def commit_file(folder: str, version: int) -> str:
+    return join_path(folder, LOG, f"{version:020}.json")
+
+
 def has_log(folder: str) -> bool:
     """Return whether the folder has a Delta log, without listing an object store."""
     log = join_path(folder, LOG)
@@ -125,7 +129,6 @@ def indexed_columns(actual: Mapping[str, str], table: Table) -> list[str]:
 
 
 def _check_property(column: Column) -> str:
-    """Return the name of the table property that holds a column's CHECK."""
     return f"{CONSTRAINT}{column.name}_in_range"
 
 
@@ -210,7 +213,6 @@ def create_in_folder(folder: str, table: Table) -> bool:
     Raises:
         CannotWriteError: the disk or the user's quota is full.
     """
-    commit_file = join_path(folder, LOG, _FIRST_COMMIT)
     if not has_log(folder):
         look_again()  # Another writer may have created it since the last look.
     is_taken = has_log(folder) if is_store(folder) else not _is_blank(Path(folder))
@@ -222,7 +224,7 @@ def create_in_folder(folder: str, table: Table) -> bool:
     commit_text = "".join(f"{json.dumps(action)}\n" for action in _first_commit(table))
     try:
         # This fails if the file exists, so only one of several writers creates the table.
-        write_new(commit_file, commit_text)
+        write_new(commit_file(folder, 0), commit_text)
     except OSError as error:
         if is_full_disk(error):
             raise CannotWriteError(
@@ -327,17 +329,16 @@ def _open_in_store(folder: str, version: int | None = None) -> DeltaTable:
     try:
         return DeltaTable(folder, version=version, storage_options=access.delta_options(folder))
     except OSError as error:
-        storage_error = as_store_error(folder, error)
-        if storage_error is None:
-            raise
-        raise storage_error from None
+        if storage_error := as_store_error(folder, error):
+            raise storage_error from None
+        raise
 
 
 def _await_newest_commit(folder: str, table: DeltaTable) -> DeltaTable:
     """Reopen a Delta table until the object store's lagging listing shows its newest commit."""
     # A request for one file by name is answered correctly even while the listing lags.
     newest = table.version()
-    while is_file(join_path(folder, LOG, f"{newest + 1:020}.json")):
+    while is_file(commit_file(folder, newest + 1)):
         newest += 1
     for wait in _WAITS:
         if table.version() >= newest:

@@ -18,6 +18,7 @@ from urllib.parse import unquote
 from pyspark.sql import SparkSession
 
 from clwl_spark.lakehouse.store.creation import LOG
+from clwl_spark.rows import without_nulls
 from clwl_spark.spark.files import read_small_files
 from clwl_spark.spark.filesystem.files import is_file, list_files, read_text
 from clwl_spark.spark.filesystem.locations import base_name, join_path
@@ -97,14 +98,10 @@ def _actions_of_kind(actions: Actions, kind: str) -> Iterator[dict[str, Any]]:
 
 def classify_actions(actions: Actions) -> Commit:
     """Determine from a Delta commit's actions whether it changed rows, and how many are new."""
-    adds = _changes_data(actions, "add")
-    removes = _changes_data(actions, "remove")
+    # A compaction only rearranges rows, and says so with `dataChange`.
+    adds = any(file.get("dataChange", True) for file in _actions_of_kind(actions, "add"))
+    removes = any(file.get("dataChange", True) for file in _actions_of_kind(actions, "remove"))
     return _classify(commit_info(actions), adds=adds, removes=removes)
-
-
-def _changes_data(actions: Actions, kind: str) -> bool:
-    """Return whether a commit has an "add" or "remove" that does more than rearrange rows."""
-    return any(file.get("dataChange", True) for file in _actions_of_kind(actions, kind))
 
 
 def classify_history_row(info: CommitInfo) -> Commit:
@@ -140,21 +137,15 @@ def _classify(info: CommitInfo, *, adds: bool, removes: bool) -> Commit:
         return Commit(changes_rows=True, new_rows=0, edits_rows=edits_rows)
 
     # Anything but a plain append may mix old rows into its new files.
-    is_plain_append = not removes and _is_appending_operation(info)
-    if not is_plain_append:
+    parameters = info.get("operationParameters") or {}
+    # A batch write records `mode`, and a stream `outputMode`.
+    mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
+    if removes or operation not in _MAY_APPEND or mode in _REPLACING_MODES:
         return Commit(changes_rows=True, hides_rows=True, new_rows=inserted, edits_rows=edits_rows)
 
     written = operation_metric(info, "numoutputrows", "numaddedrows")
     # The commit added files, so a reported count of 0 cannot be trusted and becomes "unknown".
     return Commit(changes_rows=True, new_rows=inserted or written or None)
-
-
-def _is_appending_operation(info: CommitInfo) -> bool:
-    """Return whether a commit's operation and write mode are those of an append."""
-    parameters = info.get("operationParameters") or {}
-    # A batch write records `mode`, and a stream `outputMode`.
-    mode = str(parameters.get("mode", parameters.get("outputMode"))).lower()
-    return info.get("operation") in _MAY_APPEND and mode not in _REPLACING_MODES
 
 
 def operation_metric(info: CommitInfo, *names: str) -> int | None:
@@ -182,11 +173,7 @@ def repeat_application(application: str, table_version: int) -> str:
 
 def parse_commit(commit: str) -> list[dict[str, Any]]:
     """Parse the text of a Delta commit file into its actions, dropping null members."""
-    actions = (json.loads(line) for line in commit.split("\n") if line.strip())
-    return [
-        {kind: fields for kind, fields in action.items() if fields is not None}
-        for action in actions
-    ]
+    return [without_nulls(json.loads(line)) for line in commit.split("\n") if line.strip()]
 
 
 def transactions_of_files(folder: str, application: str) -> dict[str, int]:
@@ -197,8 +184,7 @@ def transactions_of_files(folder: str, application: str) -> dict[str, int]:
     version_by_file = {}
     for _, actions in _commits_newest_first(folder):
         # A repair writes a batch again under a derived txnAppId. Its files count too.
-        first_writes = _transaction_versions(actions, application)
-        repeats = _repeated_versions(actions, application)
+        first_writes, repeats = _transaction_versions(actions, application)
         for version in first_writes | repeats:
             for file in _actions_of_kind(actions, "add"):
                 version_by_file[unquote(file["path"])] = version
@@ -211,7 +197,8 @@ def logged_transactions(folder: str, application: str) -> Iterator[tuple[int, in
     A commit still names its transaction when the table's state has let it expire.
     """
     for table_version, actions in _commits_newest_first(folder):
-        for version in _transaction_versions(actions, application):
+        first_writes, _ = _transaction_versions(actions, application)
+        for version in first_writes:
             yield table_version, version
 
 
@@ -231,15 +218,14 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
     # reached. The set is empty again at the RESTORE's target.
     differing_files: set[str] = set()
     for _, actions in _commits_newest_first(folder):
-        # These are the commit's txnVersions: under the txnAppId itself, and under the derived one
-        # with which a repair writes a batch again.
-        first_writes = _transaction_versions(actions, application)
-        repeats = _repeated_versions(actions, application)
+        first_writes, repeats = _transaction_versions(actions, application)
         is_restore = commit_info(actions).get("operation") == "RESTORE"
         is_after_target = bool(differing_files)
         if is_restore or is_after_target:
             undone |= (first_writes | repeats) - repaired
-            differing_files ^= _toggled_files(actions)
+            # A file that the commit has both added and removed stays as it was.
+            for file in (*_actions_of_kind(actions, "add"), *_actions_of_kind(actions, "remove")):
+                differing_files ^= {unquote(file["path"])}
         elif first_writes:
             break  # This is the last normal write.
         else:
@@ -247,16 +233,7 @@ def undone_by_restore(folder: str, application: str) -> set[int]:
     return undone
 
 
-def _toggled_files(actions: Actions) -> set[str]:
-    """Return the files that a commit added or removed. One that it did both to stays as it was."""
-    toggled: set[str] = set()
-    for file in (*_actions_of_kind(actions, "add"), *_actions_of_kind(actions, "remove")):
-        toggled ^= {unquote(file["path"])}
-    return toggled
-
-
 def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
-    """Yield (version, actions) of each commit in a Delta table's log, newest first."""
     for file in reversed(list_files(join_path(folder, LOG))):
         if COMMIT_FILE.fullmatch(file.name):
             try:
@@ -267,17 +244,16 @@ def _commits_newest_first(folder: str) -> Iterator[tuple[int, Actions]]:
             yield version, parse_commit(text)
 
 
-def _transaction_versions(actions: Actions, application: str) -> set[int]:
-    """Return the txnVersions that a Delta commit records for a txnAppId."""
-    transactions = _actions_of_kind(actions, "txn")
-    return {int(txn["version"]) for txn in transactions if txn["appId"] == application}
-
-
-def _repeated_versions(actions: Actions, application: str) -> set[int]:
-    """Return the txnVersions of a txnAppId that a Delta commit writes again, as in a repair."""
-    prefix = application + _REPEAT_MARKER
-    transactions = _actions_of_kind(actions, "txn")
-    return {int(txn["version"]) for txn in transactions if txn["appId"].startswith(prefix)}
+def _transaction_versions(actions: Actions, application: str) -> tuple[set[int], set[int]]:
+    """Return a commit's txnVersions under a txnAppId, and under the derived ones of repairs."""
+    first_writes = set()
+    repeats = set()
+    for transaction in _actions_of_kind(actions, "txn"):
+        if transaction["appId"] == application:
+            first_writes.add(int(transaction["version"]))
+        elif transaction["appId"].startswith(application + _REPEAT_MARKER):
+            repeats.add(int(transaction["version"]))
+    return first_writes, repeats
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,11 +278,9 @@ class Offsets:
         return self._batch_numbers("commits")
 
     def has_begun(self, batch: int) -> bool:
-        """Return whether the streaming checkpoint has a micro-batch's offsets."""
         return self._has_file(f"offsets/{batch}")
 
     def is_done(self, batch: int) -> bool:
-        """Return whether the streaming checkpoint shows a micro-batch as committed."""
         return self._has_file(f"commits/{batch}")
 
     def is_last(self, batch: int) -> bool:
@@ -315,7 +289,15 @@ class Offsets:
 
     def end(self, batch: int) -> dict[str, Any]:
         """Return the Delta source offset at which a micro-batch ends; empty if unknown."""
-        return self._read_json_line(f"offsets/{batch}", line=-1)
+        file = join_path(self.folder, f"offsets/{batch}")
+        try:
+            text = (
+                read_small_files(self.spark, file, "content")[0] if self.spark else read_text(file)
+            )
+            parsed = json.loads(text.splitlines()[-1])
+        except (OSError, ValueError, IndexError):
+            return {}
+        return parsed if isinstance(parsed, dict) else {}
 
     def whole_end(self, batch: int) -> tuple[str, int] | None:
         """Return the source Delta table's ID, and its last version that a micro-batch read whole.
@@ -333,11 +315,9 @@ class Offsets:
         # version, that means that nothing has been read yet.
         if file_index >= 0 or end.get("isStartingVersion"):
             return None
-        table_id = str(end.get("reservoirId"))
-        return table_id, version - 1
+        return str(end.get("reservoirId")), version - 1
 
     def _has_file(self, name: str) -> bool:
-        """Return whether the streaming checkpoint's folder has a file at this relative path."""
         file = join_path(self.folder, name)
         if self.spark is None:
             return is_file(file)
@@ -353,16 +333,3 @@ class Offsets:
             names = list(map(base_name, paths))
         # The folder also has checksums and temporary files.
         return sorted(int(name) for name in names if name.isdecimal())
-
-    def _read_json_line(self, name: str, line: int) -> dict[str, Any]:
-        """Parse one line of a checkpoint file as a JSON object; empty if that fails."""
-        file = join_path(self.folder, name)
-        try:
-            if self.spark is None:
-                text = read_text(file)
-            else:
-                text = read_small_files(self.spark, file, "content")[0]
-            parsed = json.loads(text.splitlines()[line])
-        except (OSError, ValueError, IndexError):
-            return {}
-        return parsed if isinstance(parsed, dict) else {}

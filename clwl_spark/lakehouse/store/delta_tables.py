@@ -5,20 +5,13 @@ A path lake is a folder or URI with one Delta table per subfolder. A catalog lak
 
 Terms:
 
-- The embedded engine is Sail, which runs without a JVM. "Spark" alone means Apache Spark.
-- delta-rs is the library with which this process reads and writes Delta tables itself.
 - A mirror is the driver's copy of a table's log, through which it reads small files (`mirror`).
 - A copy holds what Spark has read of a table's newest version (`table_copies`). It serves the
   tables that have no mirror.
 - A patch is a snapshot that is stored as changes to an earlier one. Its root is the whole snapshot
   at the start of that chain, and its place is its position after the root (`stored_changes`).
-- A frame has its rows "at hand" if it carries an Arrow copy of them, so that no query is needed.
-- In the condition of a MERGE, `t` is the table and `s` is the source of the new rows.
 - A log from `backend.open_log` is the table as delta-rs opens it, directly or through its mirror.
   It is None if the table is missing, or if only Spark can reach it.
-- A table's declaration is its entry in `TABLES`. An `optional` column may be absent from a stored
-  table. One that is also `on_request` is added only when a feature needs it.
-- A transaction makes a write idempotent. It is Delta's txnAppId and txnVersion.
 - `at_least` and `before` are bounds by column, with times in microseconds. They only skip files, so
   the result can still have rows outside them.
 """
@@ -56,7 +49,6 @@ from clwl_spark.lakehouse.store.local_writes import (
     append_rows,
     can_delete_rows,
     change_rows,
-    clear_rows,
     delete_matches,
     delete_rows,
     expire_rows,
@@ -96,20 +88,23 @@ from clwl_spark.lakehouse.store.protocol import (
 from clwl_spark.lakehouse.store.spark_tables import (
     append_frame,
     change_frame,
-    clear_by_spark,
     create_table,
     delete_by_spark,
-    delete_frame,
     explaining_ddl_errors,
     load_if_exists,
     load_table,
+    merge_by_spark,
     merge_frame,
     name_in_catalog,
     name_of_folder,
     replace_frame,
-    update_frame,
 )
-from clwl_spark.lakehouse.store.stored_changes import StoredChange, timeline_patches, with_patches
+from clwl_spark.lakehouse.store.stored_changes import (
+    StoredChange,
+    patches_leading_to,
+    timeline_patches,
+    with_patches,
+)
 from clwl_spark.lakehouse.store.table_copies import (
     MAX_ROWS,
     TableCopy,
@@ -122,7 +117,8 @@ from clwl_spark.lakehouse.store.table_copies import (
     writing_through,
 )
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
-from clwl_spark.snapshots.table_source import TableSource, WritableSource, select_rows
+from clwl_spark.rows import only_keys
+from clwl_spark.snapshots.table_source import TableSource, Values, WritableSource, select_rows
 from clwl_spark.spark.conf import reading_logs
 from clwl_spark.spark.files import delete_session_folder, shares_local_files
 from clwl_spark.spark.filesystem.locations import is_store, is_uri
@@ -240,7 +236,6 @@ class DeltaTables(WritableSource):
         return "--catalog" if self.in_catalog else "--lake"
 
     def name_of(self, table: str) -> str:
-        """Return the name under which this lake stores a table."""
         return table
 
     def is_in_ledger(self, table: str) -> bool:  # noqa: ARG002  (only a `Lake` has a ledger)
@@ -287,27 +282,23 @@ class DeltaTables(WritableSource):
         return DeltaRsBackend(self) if self.uses_delta_rs else SparkBackend(self)
 
     def sql_name(self, table: str) -> str:
-        """Return the table's quoted name in Spark SQL."""
         if self.in_catalog:
             return name_in_catalog(self.root, self.name_of(table))
         return name_of_folder(self.path(table))
 
     def _require_spark(self, table: str) -> None:
-        """Raise `EngineError` on the embedded engine, for a table that needs Apache Spark.
-
-        Callers use it once they know that delta-rs cannot do their work. On Spark it does nothing.
-        """
-        # delta-rs misreads some characters in a folder's name, and the error then says so.
-        if self.is_embedded and has_unsafe_name(self.path(table)):
+        """Raise `EngineError` on the embedded engine, once delta-rs has declined to write."""
+        if not self.is_embedded:
+            return
+        if has_unsafe_name(self.path(table)):
             why = describe_unsafe_name(self.path(table))
             raise EngineError(
                 f"the embedded engine cannot write to this lake: {why}; use --engine spark"
             )
-        if self.is_embedded:
-            raise EngineError(
-                f"table '{table}' in lake {self.root} has columns, properties or features "
-                "that the embedded engine cannot write; use --engine spark"
-            )
+        raise EngineError(
+            f"table '{table}' in lake {self.root} has columns, properties or features "
+            "that the embedded engine cannot write; use --engine spark"
+        )
 
     def _require_writable_root(self) -> None:
         """Create a local lake's folder, and raise if that fails or it is read-only."""
@@ -335,13 +326,19 @@ class DeltaTables(WritableSource):
         """Make the next read of each table see all commits that have been made until now."""
         look_again()
 
+    def _readable_log(self, table: str) -> DeltaTable | None:
+        """Return a table's log, unless it has features such as deletion vectors that need Spark."""
+        delta = self.backend.open_log(table)
+        return None if delta is None or unreadable_features(delta) else delta
+
+    def _is_absent(self, table: str) -> bool:
+        # delta-rs can see that from the folder. Any other lake has to ask Spark.
+        return self.backend.is_known_absent(table) if self.uses_delta_rs else not self.exists(table)
+
     def exists(self, table: str) -> bool:
-        """Return whether the lake has this table."""
         if self.memory is not None:
             return self.memory.exists(table)
-        # A table with features that only Spark reads, such as deletion vectors, is loaded below.
-        delta = self.backend.open_log(table)
-        if delta is not None and not unreadable_features(delta):
+        if self._readable_log(table) is not None:
             return True
         # Asking the catalog is cheaper than loading the table, but it can only confirm a table.
         if not self.uses_delta_rs and is_known_table(self.spark, self.sql_name(table)):
@@ -360,7 +357,7 @@ class DeltaTables(WritableSource):
         self,
         table: str,
         column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
+        values: Values = (),
         *,
         like: Table | None = None,
     ) -> DataFrame:
@@ -406,9 +403,14 @@ class DeltaTables(WritableSource):
 
     def read_times(self, table: str, times: TimeRanges) -> DataFrame:
         """Return a table's rows with some put times, whatever `span` is; empty if it is missing."""
-        rows = self._load_around(table, times) if times else None
-        if rows is None:  # The table is missing, or no times were asked for.
-            return frame_from_rows(self.spark, [], TABLES[table].schema)
+        if not times:
+            return self._conformed(table, None)
+        # The hull runs from the first range to the last. Without a start it includes null times,
+        # which any file can have. Skipping files also needs this process to see their statistics.
+        if times.hull.since and (self.uses_delta_rs or self.backend.mirror(table)):
+            rows = self._conformed(table, self._load(table, *file_bounds(times.hull)))
+        else:
+            rows = replace(self, span=ALL_TIME).read_or_empty(table)
         if times == ALWAYS or is_known_empty(rows):
             return rows
 
@@ -421,34 +423,16 @@ class DeltaTables(WritableSource):
         # The filtered frame gets its rows at hand too, which saves the caller a query.
         return with_rows(selected, at_hand.filter(times.arrow_condition))
 
-    def _load_around(self, table: str, times: TimeRanges) -> DataFrame | None:
-        """Return a frame with a table's rows at the put `times`, and possibly others.
-
-        Files outside those times are skipped if possible. A missing table gives None or no rows.
-        """
-        # The hull runs from the first range to the last. Without a start it includes null times,
-        # which any file can have. Skipping files also needs this process to see their statistics.
-        can_skip_files = times.hull.since and (self.uses_delta_rs or self._has_mirror(table))
-        if not can_skip_files:
-            whole_lake = replace(self, span=ALL_TIME)
-            return whole_lake.read_or_empty(table)
-
-        at_least, before = file_bounds(times.hull)
-        loaded = self._load(table, at_least, before)
-        return None if loaded is None else conform_to_table(loaded, TABLES[table])
-
     def expect(self, table: str) -> None:
         """Raise unless a table exists with its declared columns and types."""
         # The log shows the types without a query, if this process can read the table.
-        delta = self.backend.open_log(table)
-        if delta is None or unreadable_features(delta):
+        delta = self._readable_log(table)
+        if delta is None:
             self.read(table)  # Reading checks the columns, and raises for a missing table.
-            return
-        check_column_types(column_types(delta), TABLES[table])
+        else:
+            check_column_types(column_types(delta), TABLES[table])
 
-    def read_or_empty(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
-    ) -> DataFrame:
+    def read_or_empty(self, table: str, column: str = "", values: Values = ()) -> DataFrame:
         """Read a table, or its rows with one of `values` in `column`; empty if it is missing."""
         frame = self._load_cached(table, column, values)
         if frame is None:
@@ -458,16 +442,17 @@ class DeltaTables(WritableSource):
 
     def stored(self, table: str) -> DataFrame:
         """Read a table as stored, without rebuilding the snapshots that are kept as changes."""
-        frame = self._load_cached(table)
+        return self._conformed(table, self._load_cached(table))
+
+    def _conformed(self, table: str, frame: DataFrame | None) -> DataFrame:
+        """Give a table's frame the declared columns and types. A missing table has no rows."""
         if frame is None:
             return frame_from_rows(self.spark, [], TABLES[table].schema)
         return conform_to_table(frame, TABLES[table])
 
     def patches(self) -> dict[str, StoredChange]:
         """Return the snapshots that are stored as changes to an earlier one, by ID and in order."""
-        if self.memory is not None:
-            return {}
-        if self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
+        if self.memory is not None or self.backend.is_known_absent(SNAPSHOT_CHANGES.name):
             return {}
         # Spark is slow to find that a table is missing, so `snapshots` is asked first. There,
         # `changed_tables` is null for each snapshot that is stored whole.
@@ -476,8 +461,8 @@ class DeltaTables(WritableSource):
             return {}
         if not self.exists(SNAPSHOT_CHANGES.name):
             return {}
-        patch_rows = _stored_as_changes(self.in_memory(SNAPSHOTS.name))
-        return timeline_patches(patch_rows.to_pylist())
+        heads = self.in_memory(SNAPSHOTS.name, names=[c.SNAPSHOT_ID, c.BASE, c.CHANGED_TABLES])
+        return timeline_patches(heads.drop_null().to_pylist())
 
     def _selected_patches(
         self, table: str, column: str, values: Sequence[Any]
@@ -489,14 +474,13 @@ class DeltaTables(WritableSource):
         if table not in _SNAPSHOT_TABLES:
             return []
         patches = self.patches()
-        if patches and column == c.SNAPSHOT_ID:
-            snapshot_ids = dict.fromkeys(values)  # This drops duplicates and keeps the order.
-            return [patches[snapshot_id] for snapshot_id in snapshot_ids if snapshot_id in patches]
         # A filter on any other column can match rows of every patch.
+        if column == c.SNAPSHOT_ID:
+            patches = only_keys(patches, set(values))
         return list(patches.values())
 
     def _select_with_patches(
-        self, table: str, frame: DataFrame, column: str, values: Sequence[str] | Sequence[int]
+        self, table: str, frame: DataFrame, column: str, values: Values
     ) -> DataFrame:
         """Return a table's rows with one of `values` in `column`; all rows if it is blank.
 
@@ -504,22 +488,17 @@ class DeltaTables(WritableSource):
         """
         selected = self._selected_patches(table, column, values)
         if selected:
-            timeline = _patches_leading_to(selected, self.patches().values())
+            timeline = patches_leading_to(selected, self.patches().values())
             snapshot_ids = [patch.snapshot_id for patch in timeline]
             changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, snapshot_ids)
             frame = with_patches(frame, TABLES[table], selected, changes, timeline)
         return where_in(frame, column, values)
 
-    def _is_absent(self, table: str) -> bool:
-        """Return whether a table certainly does not exist."""
-        # delta-rs can see that from the folder. Any other lake has to ask Spark.
-        return self.backend.is_known_absent(table) if self.uses_delta_rs else not self.exists(table)
-
     def few_in_memory(
         self,
         table: str,
         column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
+        values: Values = (),
         most: int | None = None,
         *,
         names: Sequence[str] = (),
@@ -536,63 +515,22 @@ class DeltaTables(WritableSource):
             return self.memory.few_in_memory(table, column, values, most, names=names)
 
         columns = self.declared_schema(table, names).names
-        if self.uses_delta_rs:
-            rows = self._select_from_files(table, columns, column, values, most)
-        else:
-            rows = self._select_from_cache(table, columns, column, values)
+        rows = None
+        if (files := self.dataset(table, column, values)) is not None:
+            rows = local_reads.scan(self.path(table), files, columns, (column, values), most)
+        # Patches are only rebuilt as a DataFrame.
+        elif not (self.uses_delta_rs or self._selected_patches(table, column, values)):
+            kept = self._read_small_or_empty(table, column, values)
+            rows = None if kept is None else select_rows(kept, column, values).select(columns)
         is_within_limit = rows is not None and (most is None or rows.num_rows <= most)
         return rows if is_within_limit else None
 
-    def _select_from_files(
-        self,
-        table: str,
-        columns: Sequence[str],
-        column: str,
-        values: Sequence[str] | Sequence[int],
-        most: int | None,
-    ) -> pa.Table | None:
-        """Read `columns` of the rows with one of `values` in `column`; None if that needs Spark.
-
-        Reading may stop once there are more than `most` rows.
-        """
-        selection = self._selection(table, column, values)
-        dataset = self.dataset(table, column, values)
-        if dataset is None:
-            return None
-        return local_reads.scan(self.path(table), dataset, columns, selection, most)
-
-    def _select_from_cache(
-        self, table: str, columns: Sequence[str], column: str, values: Sequence[str] | Sequence[int]
-    ) -> pa.Table | None:
-        """Return `columns` of the rows with one of `values` in `column`, from the mirror or copy.
-
-        The result is None if only a DataFrame can read them.
-        """
-        selection = self._selection(table, column, values)
-        if self._selected_patches(table, column, values):
-            return None  # Patches are only rebuilt as a DataFrame.
-        unfiltered = self._read_small_or_empty(table, column, values)
-        if unfiltered is None:
-            return None
-        return local_reads.select_in_memory(unfiltered, columns, selection)
-
-    def _selection(
-        self, table: str, column: str, values: Sequence[str] | Sequence[int]
-    ) -> local_reads.Selection:
-        """Pair a column with its wanted values in its Arrow type; a blank one selects all rows."""
-        if not column:
-            return column, None
-        column_type = self.declared_schema(table).field(column).type
-        return column, pa.array(values, column_type)
-
-    def reads_directly(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
-    ) -> bool:
+    def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether Arrow can read the selected rows from a table's files, without Spark."""
         return self.dataset(table, column, values) is not None
 
     def _read_small_or_empty(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
+        self, table: str, column: str = "", values: Values = ()
     ) -> pa.Table | None:
         """Read a table from its mirror or its copy. Return None if it has too many rows.
 
@@ -616,7 +554,7 @@ class DeltaTables(WritableSource):
         return rows
 
     def _copied_snapshots(
-        self, table: str, copy: TableCopy | None, snapshot_ids: Sequence[str] | Sequence[int]
+        self, table: str, copy: TableCopy | None, snapshot_ids: Values
     ) -> pa.Table | None:
         """Return some snapshots' rows, which the table's copy keeps; None if they are too many."""
         if copy is None:
@@ -625,17 +563,15 @@ class DeltaTables(WritableSource):
         def read_snapshots() -> pa.Table | None:
             copy.refresh_spark_cache(self.spark)
             selected = where_in(self._load_by_spark(table), c.SNAPSHOT_ID, snapshot_ids)
-            return collect_if_few(selected)
+            return _as_nullable(table, collect_if_few(selected))
 
-        question = (c.SNAPSHOT_ID, *snapshot_ids)
-        rows = copy.remember(question, read_snapshots)
-        return self._as_nullable(table, rows)
+        return copy.remember((c.SNAPSHOT_ID, *snapshot_ids), read_snapshots)
 
     def dataset(
         self,
         table: str,
         column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
+        values: Values = (),
         *,
         version: int | None = None,
         without: Transaction | None = None,
@@ -647,13 +583,18 @@ class DeltaTables(WritableSource):
             version: None = the newest.
             without: a transaction whose files are left out, as far as the log still has them.
         """
-        schema = self.declared_schema(table)
         if not self.uses_delta_rs:
             return None
         # Only a DataFrame applies the lake's period, or rebuilds patches.
         if self._is_limited(table) or self._selected_patches(table, column, values):
             return None
-        left_out = set() if without is None else _files_written_by(self.path(table), without)
+        schema = self.declared_schema(table)
+        left_out = set()
+        if without:
+            versions = transactions_of_files(self.path(table), without.application)
+            left_out = {
+                file for file, written_as in versions.items() if written_as == without.version
+            }
         optional = {declared.name for declared in TABLES[table].columns if declared.optional}
         return local_reads.open_dataset(self.path(table), schema, version, left_out, optional)
 
@@ -713,7 +654,11 @@ class DeltaTables(WritableSource):
         if self.uses_delta_rs:
             dataset = query_version(self.path(table), version, _dataset_if_readable)
             if dataset is not None:
-                return _read_with_later_columns(dataset, self.declared_schema(table))
+                schema = self.declared_schema(table)
+                # The columns that were added since that version are read as null.
+                later = [column for column in schema if column.name not in dataset.schema.names]
+                dataset = dataset.replace_schema(pa.schema([*dataset.schema, *later]))
+                return dataset.to_table(schema.names).cast(schema)
         return self.frame_as_of(table, version)
 
     def _cached_rows_as_of(self, table: str, version: int) -> pa.Table | None:
@@ -748,7 +693,6 @@ class DeltaTables(WritableSource):
         return table_version(self.spark, self.sql_name(table))
 
     def properties(self, table: str) -> Mapping[str, str]:
-        """Return the properties of a table that exists."""
         delta = self.backend.open_log(table)
         if delta is not None:
             return delta.metadata().configuration
@@ -757,23 +701,21 @@ class DeltaTables(WritableSource):
         return {row["key"]: row["value"] for row in rows}
 
     def count(self, table: str) -> int:
-        """Count the rows of a table, from its log if possible."""
+        """Count the rows of a table, from its log if possible. A missing table has none."""
+
+        def query() -> int:
+            with reading_logs(self.spark):
+                return count_rows(self.read_or_empty(table))
+
         if self.leaves_out_puts and self._is_limited(table):
-            return self._count(table)
-        delta = self.backend.open_log(table)
-        # The log's row counts do not apply to a period, or to a table with deletion vectors.
-        if delta is None or unreadable_features(delta) or self._is_limited(table):
-            question = ("count", self.span)
-            return self.once_per_version(table, question, partial(self._count, table))
+            return query()
+        delta = self._readable_log(table)
+        if delta is None or self._is_limited(table):  # The log's counts do not apply to a period.
+            return self.once_per_version(table, ("count", self.span), query)
         # If a file has no row count in the log, only Spark can reach it to count its rows.
         if not self.uses_delta_rs and add_actions(delta)["num_records"].null_count:
             return self.read(table).count()
         return local_reads.count_rows(self.path(table), delta)
-
-    def _count(self, table: str) -> int:
-        """Count the rows of a table with a query. A missing table has none."""
-        with reading_logs(self.spark):
-            return count_rows(self.read_or_empty(table))
 
     def once_per_version(
         self, table: str, question: Hashable, query: Callable[[], _Answer]
@@ -783,7 +725,7 @@ class DeltaTables(WritableSource):
         `question` identifies the query: calls with equal questions share their answer.
         """
         # A snapshot's rows can depend on other tables, so this table's version does not cover them.
-        has_no_copy = table in _SNAPSHOT_TABLES or self._has_mirror(table)
+        has_no_copy = table in _SNAPSHOT_TABLES or self.backend.mirror(table)
         copy = None if has_no_copy else self._copy(table)
         if copy is None:
             return query()
@@ -791,16 +733,14 @@ class DeltaTables(WritableSource):
 
     def is_known_null(self, table: str, column: str) -> bool:
         """Return whether a table's log shows that a column is null in every row."""
-        delta = self.backend.open_log(table)
-        if delta is None or unreadable_features(delta):
+        delta = self._readable_log(table)
+        if delta is None:
             return False
         files = add_actions(delta)
         statistic = f"null_count.{column}"
         if statistic not in files.column_names or files[statistic].null_count:
             return False  # Some file lacks the statistic.
-        nulls_per_file = files[statistic].to_pylist()
-        rows_per_file = files["num_records"].to_pylist()
-        return bool(nulls_per_file == rows_per_file)
+        return bool(files[statistic].to_pylist() == files["num_records"].to_pylist())
 
     def is_small(self, table: str) -> bool:
         """Return whether a table has few and small files. Its rows are not read."""
@@ -819,12 +759,7 @@ class DeltaTables(WritableSource):
         """Return a table's newest Delta txnVersion for a txnAppId; NO_TRANSACTION if unknown."""
         return self.backend.newest_transaction(table, application)
 
-    def _has_mirror(self, table: str) -> bool:
-        return self.backend.mirror(table) is not None
-
-    def _load_cached(
-        self, table: str, column: str = "", values: Sequence[str] | Sequence[int] = ()
-    ) -> DataFrame | None:
+    def _load_cached(self, table: str, column: str = "", values: Values = ()) -> DataFrame | None:
         """Return a table as a DataFrame, from the cache if it is small; None if it is missing.
 
         Files without one of `values` in `column` may be skipped.
@@ -846,8 +781,8 @@ class DeltaTables(WritableSource):
         return frame_from_arrow(self.spark, select_rows(rows, column, values))
 
     def _widen_filter_for_patches(
-        self, table: str, column: str, values: Sequence[str] | Sequence[int]
-    ) -> tuple[str, Sequence[str] | Sequence[int]]:
+        self, table: str, column: str, values: Values
+    ) -> tuple[str, Values]:
         """Widen a filter so that it also reads the stored rows from which patches are rebuilt.
 
         A patch has no rows of its own in the table. The result is a column and its values, where a
@@ -904,16 +839,10 @@ class DeltaTables(WritableSource):
         # Plans and topology are looked up again and again, but messages belong on the executors.
         max_rows = SMALL_ROWS if table in TIMED_TABLES else MAX_ROWS
         rows = copy.rows(self.spark, partial(self._load_by_spark, table), max_rows)
-        return self._as_nullable(table, rows)
+        return _as_nullable(table, rows)
 
     def _load_by_spark(self, table: str) -> DataFrame:
         return conform_to_table(load_table(self, table), TABLES[table])
-
-    def _as_nullable(self, table: str, rows: pa.Table | None) -> pa.Table | None:
-        """Cast rows to the table's declared types, with every column nullable. None stays None."""
-        columns = [column.with_nullable(True) for column in self.declared_schema(table)]
-        schema = pa.schema(columns)
-        return None if rows is None else rows.cast(schema)
 
     def _load(
         self,
@@ -922,7 +851,7 @@ class DeltaTables(WritableSource):
         before: Mapping[str, int] | None = None,
         *,
         column: str = "",
-        values: Sequence[str] | Sequence[int] = (),
+        values: Values = (),
     ) -> DataFrame | None:
         """Return a table as a DataFrame, without checking its columns; None if it is missing.
 
@@ -943,7 +872,11 @@ class DeltaTables(WritableSource):
             return None if is_missing else leave_to_spark()
         spark_only_features = unreadable_features(delta)
         if spark_only_features:
-            self._require_spark_reader(table, spark_only_features)
+            if self.is_embedded:
+                raise EngineError(
+                    f"table '{table}' in lake {self.root} uses Delta features that the embedded "
+                    f"engine cannot read ({', '.join(spark_only_features)}); use --engine spark"
+                )
             return leave_to_spark()
 
         files = files_reaching(delta, at_least, before)
@@ -952,14 +885,6 @@ class DeltaTables(WritableSource):
         frame = local_reads.table_frame(self.spark, delta, folder, files, TABLES.get(table))
         return leave_to_spark() if frame is None else frame
 
-    def _require_spark_reader(self, table: str, features: Sequence[str]) -> None:
-        """Raise `EngineError` on the embedded engine, which cannot read these Delta features."""
-        if self.is_embedded:
-            raise EngineError(
-                f"table '{table}' in lake {self.root} uses Delta features that the embedded "
-                f"engine cannot read ({', '.join(features)}); use --engine spark"
-            )
-
     def _load_without_delta_rs(
         self, table: str, at_least: AtLeast, before: Mapping[str, int] | None
     ) -> DataFrame | None:
@@ -967,26 +892,23 @@ class DeltaTables(WritableSource):
         # The two shortcuts, the mirror and the empty frame, fix the rows as they are now. So they
         # are only for our own frames, which `is_releasing` identifies. A frame that is handed to
         # the user must show later rows.
-        may_use_mirror = table in TABLES and is_releasing()
-        mirror = self.backend.mirror(table) if may_use_mirror else None
+        may_fix_rows = table in TABLES and is_releasing()
+        mirror = self.backend.mirror(table) if may_fix_rows else None
         if mirror:
             files = files_reaching(mirror.delta, at_least, before)
             return self._load_files(table, mirror, files)
 
         frame = load_if_exists(self, table)
-        if frame is not None and is_releasing() and self._is_plainly_empty(table, frame):
-            return frame_from_rows(self.spark, [], frame.schema)
+        if (
+            frame is not None
+            and may_fix_rows
+            and is_known_without_files(self.spark, self.sql_name(table))
+        ):
+            # Arrow might lack the type of a column that is not declared.
+            declared_types = {(column.name, column.type) for column in TABLES[table].columns}
+            if set(frame.dtypes) <= declared_types:
+                return frame_from_rows(self.spark, [], frame.schema)
         return frame
-
-    def _is_plainly_empty(self, table: str, frame: DataFrame) -> bool:
-        """Return whether a table has no files, so that an empty frame can stand in for it.
-
-        Its columns must all be declared ones, because Arrow might lack the type of any other.
-        """
-        if table not in TABLES or not is_known_without_files(self.spark, self.sql_name(table)):
-            return False
-        declared_types = {(column.name, column.type) for column in TABLES[table].columns}
-        return set(frame.dtypes) <= declared_types
 
     # Writing.
 
@@ -994,7 +916,12 @@ class DeltaTables(WritableSource):
         """Create the missing tables, and give the others the optional columns that they lack."""
         tables = list(tables)
         require_creatable(self, tables)
-        return run_parallel(self.spark, self._create_or_explain, tables)
+
+        def create_one(table: Table) -> Creation:
+            with explaining_ddl_errors(self, table.name):
+                return self._create_or_upgrade(table)
+
+        return run_parallel(self.spark, create_one, tables)
 
     def _before_write(self, table: str) -> None:
         """Create a table at its first write, and raise if it is not the lake's."""
@@ -1068,13 +995,6 @@ class DeltaTables(WritableSource):
         """Call `write` for several tables in parallel, since a remote commit takes seconds."""
         run_parallel(self.spark, write, tables)
 
-    def _create_or_explain(self, table: Table) -> Creation:
-        """Create or upgrade a table. If a catalog rejects that, say which SQL to run."""
-        if not self.in_catalog:
-            return self._create_or_upgrade(table)
-        with explaining_ddl_errors(self.root, table.name, self.name_of(table.name)):
-            return self._create_or_upgrade(table)
-
     def _create_or_upgrade(self, table: Table) -> Creation:
         """Create a table, or give an existing one the current CHECKs and optional columns."""
         # `as_stored` leaves out the columns on request that the table does not have.
@@ -1084,31 +1004,22 @@ class DeltaTables(WritableSource):
         existing = self._column_names(table.name)
         table = table.as_stored(existing or ())
         if existing is None:
-            self._create_by_spark(table)
+            if self.uses_delta_rs:
+                self._require_writable_root()
+            self._require_spark(table.name)
+            create_table(self.spark, self.sql_name(table.name), table)
             return Creation(table.name, is_new=True)
 
         self._renew_checks(table)
         absent = _absent_columns(table, existing)
-        self._add_columns(table, absent)
-        added = tuple(column.name for column in absent)
-        return Creation(table.name, is_new=False, added=added)
-
-    def _add_columns(self, table: Table, absent: Sequence[Column]) -> None:
-        """Add the optional columns that a stored table lacks."""
         if self.is_embedded:
-            # This uses delta-rs, and returns False if the table's features need Spark.
             if not add_columns(self.path(table.name), table):
                 self._require_spark(table.name)
         elif absent:
             columns = ", ".join(map(column_definition, absent))
             self.spark.sql(f"ALTER TABLE {self.sql_name(table.name)} ADD COLUMNS ({columns})")
-
-    def _create_by_spark(self, table: Table) -> None:
-        """Create a table with Spark's SQL, or raise if there is no Spark."""
-        if self.uses_delta_rs:
-            self._require_writable_root()
-        self._require_spark(table.name)
-        create_table(self.spark, self.sql_name(table.name), table)
+        added = tuple(column.name for column in absent)
+        return Creation(table.name, is_new=False, added=added)
 
     def _renew_checks(self, table: Table) -> None:
         """Give a stored table the current CHECKs, which allow more values."""
@@ -1148,8 +1059,8 @@ class DeltaTables(WritableSource):
         """Append computed rows to a table, with delta-rs if they are few and else with Spark."""
         # Counting a frame takes a query, which only helps if there are two writers to choose from.
         has_both_writers = self.uses_delta_rs and not self.is_embedded
-        if isinstance(rows, DataFrame) and has_both_writers and rows_at_hand(rows) is None:
-            self.append(table, rows, most=rows.count())
+        if isinstance(rows, DataFrame) and has_both_writers:
+            self.append(table, rows, most=count_rows(rows))
         else:
             self.append(table, rows)
 
@@ -1358,7 +1269,10 @@ class DeltaTables(WritableSource):
         # Spark merges the frame itself. The embedded engine collects it for delta-rs, which returns
         # False if the table needs Spark.
         if not self.is_embedded:
-            update_frame(self, stored, frame, condition, new_values)
+            assignments = ", ".join(f"t.{name} = {value}" for name, value in new_values.items())
+            merge_by_spark(
+                self, stored, frame, f"{condition} WHEN MATCHED THEN UPDATE SET {assignments}"
+            )
         elif not update_rows(self.path(table), stored, to_arrow(frame), condition, new_values):
             self._require_spark(table)
 
@@ -1375,10 +1289,8 @@ class DeltaTables(WritableSource):
         in_loads = writers_one_of(f"t.{LOAD_ID}", load_ids)
         condition = f"{same_instant} AND {in_loads}"
         stored = self.as_stored(table)
-        # Spark merges the frame itself. The embedded engine collects it for delta-rs, which returns
-        # False if the table needs Spark.
         if not self.is_embedded:
-            delete_frame(self, stored, instants, condition)
+            merge_by_spark(self, stored, instants, f"{condition} WHEN MATCHED THEN DELETE")
         elif not delete_matches(self.path(table), stored, to_arrow(instants), condition):
             self._require_spark(table)
 
@@ -1394,18 +1306,6 @@ class DeltaTables(WritableSource):
         if not self._try_delta_rs(table, delete_in_folder):
             delete_by_spark(self, TABLES[table], spark_one_of(column, values))
 
-    def clear(
-        self, table: str, columns: str | Sequence[str], which: Mapping[str, Sequence[str | int]]
-    ) -> None:
-        """Set columns to null in the rows that have one of the values in each column of `which`."""
-        names = [columns] if isinstance(columns, str) else columns
-        condition = " AND ".join(one_of(column, values) for column, values in which.items())
-        stored = self.as_stored(table)
-        if self._try_delta_rs(table, lambda folder: clear_rows(folder, stored, names, condition)):
-            return
-        spark_conditions = [spark_one_of(column, values) for column, values in which.items()]
-        clear_by_spark(self, TABLES[table], names, " AND ".join(spark_conditions))
-
     def drop(self, table: str) -> None:
         """Delete a table with its files, if it exists."""
         if self.in_catalog:
@@ -1415,7 +1315,6 @@ class DeltaTables(WritableSource):
         self.look_again()
 
     def remove_folder(self, folder: str) -> None:
-        """Delete a folder with its contents, wherever Spark can write."""
         delete_session_folder(self.spark, folder)
 
     def _write_by_delta_rs(
@@ -1473,8 +1372,7 @@ class DeltaTables(WritableSource):
         rows = to_arrow(frame.select(*names)) if at_hand is None else at_hand.select(names)
 
         # The extra columns are not declared, so they keep their types.
-        extra_types = [rows.schema.field(name).type for name in extra_columns]
-        types = [*schema.types, *extra_types]
+        types = [*schema.types, *rows.select(extra_columns).schema.types]
         columns = [column.cast(type_) for column, type_ in zip(rows.columns, types, strict=True)]
         return pa.table(columns, names=rows.column_names)
 
@@ -1488,8 +1386,12 @@ class DeltaTables(WritableSource):
         return rows
 
 
+def _as_nullable(table: str, rows: pa.Table | None) -> pa.Table | None:
+    """Cast rows to the table's declared types, with every column nullable. None stays None."""
+    return None if rows is None else rows.cast(TABLES[table].arrow(TABLES[table].names))
+
+
 def _absent_columns(table: Table, existing: Sequence[str]) -> list[Column]:
-    """Return the table's optional columns whose names are not among `existing`."""
     return [column for column in table.columns if column.optional and column.name not in existing]
 
 
@@ -1505,14 +1407,7 @@ def _merge_condition(on: Mapping[str, str], times: TimeRanges) -> str:
     return " AND ".join(conditions)
 
 
-def _files_written_by(folder: str, transaction: Transaction) -> set[str]:
-    """Return the data files that a transaction added to a table, as far as the log still shows."""
-    version_by_file = transactions_of_files(folder, transaction.application)
-    return {file for file, version in version_by_file.items() if version == transaction.version}
-
-
 def _as_tuple(transaction: Transaction | None) -> tuple[str, int] | None:
-    """Return an idempotent Delta write's (txnAppId, txnVersion), or None."""
     return (transaction.application, transaction.version) if transaction else None
 
 
@@ -1526,30 +1421,6 @@ def _without_columns(rows: pa.Table | Dataset, names: set[str]) -> pa.Table | Da
 def _are_few(rows: DataFrame, max_rows: int | None) -> bool:
     """Return whether a frame is known to have so few rows that this process can hold them."""
     return rows_at_hand(rows) is not None or (max_rows is not None and max_rows <= DRIVER_ROWS)
-
-
-def _patches_leading_to(
-    selected: Sequence[StoredChange], all_patches: Iterable[StoredChange]
-) -> list[StoredChange]:
-    """Return the selected patches, and the earlier ones of their roots, which they build on."""
-    last_place_by_root: dict[str, int] = {}
-    for patch in selected:
-        last_place_by_root[patch.root] = max(last_place_by_root.get(patch.root, 0), patch.place)
-    return [patch for patch in all_patches if patch.place <= last_place_by_root.get(patch.root, 0)]
-
-
-def _stored_as_changes(snapshots: pa.Table) -> pa.Table:
-    """Return the rows of `snapshots` whose snapshots are stored as changes to a base."""
-    # `changed_tables` is null for a snapshot that is stored whole.
-    columns = [c.SNAPSHOT_ID, c.BASE, c.CHANGED_TABLES]
-    return snapshots.select(columns).filter(snapshots[c.CHANGED_TABLES].is_valid())
-
-
-def _read_with_later_columns(dataset: Dataset, schema: pa.Schema) -> pa.Table:
-    """Read an older version of a table in `schema`. Columns that were added later are null."""
-    later_columns = [column for column in schema if column.name not in dataset.schema.names]
-    dataset = dataset.replace_schema(pa.schema([*dataset.schema, *later_columns]))
-    return dataset.to_table(schema.names).cast(schema)
 
 
 def _dataset_if_readable(table: DeltaTable) -> Dataset | None:

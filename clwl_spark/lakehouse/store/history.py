@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 
 from deltalake.exceptions import DeltaError
@@ -9,11 +10,12 @@ from pyspark.errors import PySparkException
 from pyspark.sql import Row, SparkSession
 
 from clwl_spark.lakehouse.store.backends import identity_of
-from clwl_spark.lakehouse.store.creation import LOG
+from clwl_spark.lakehouse.store.creation import commit_file
 from clwl_spark.lakehouse.store.delta_log import (
     Commit,
     classify_actions,
     classify_history_row,
+    commit_info,
     parse_commit,
 )
 from clwl_spark.lakehouse.store.lake import Lake
@@ -76,10 +78,9 @@ def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> 
             (actions,) = commit_actions(folder, version, version)
         else:
             actions = _actions_if_newer(lake, table, version, time)
-        commit_info = next(action["commitInfo"] for action in actions if "commitInfo" in action)
-        commit_micros = int(commit_info["timestamp"]) * MILLISECOND
+        commit_micros = int(commit_info(actions)["timestamp"]) * MILLISECOND
         return from_epoch_micros(commit_micros) > time
-    except (OSError, ValueError, KeyError, TypeError, StopIteration):
+    except (OSError, ValueError, KeyError, TypeError):
         return False
 
 
@@ -90,17 +91,20 @@ def _actions_if_newer(lake: Lake, table: str, version: int, time: datetime) -> l
     the commit. So it can only rule a commit out, and the caller needs the timestamp in the actions.
     The list is also empty if the file cannot be read.
     """
+    # If even the newest commit is not newer, no job has to read the history.
+    copy = lake.backend.copy(table)
+    if copy and from_epoch_micros(copy.version.millis * MILLISECOND) <= time:
+        return []
     name = lake.sql_name(table)
     rows = history_rows(lake.spark, name, range(version, version + 1), limit=_FIRST_LOOK)
     if not rows or rows[0].timestamp.astimezone(UTC) <= time:
         return []
     location = table_detail(lake.spark, name).location
-    commit_file = f"{location}/{LOG}/{version:020}.json"
     try:
-        texts = read_small_files(lake.spark, commit_file, "content")
+        texts = read_small_files(lake.spark, commit_file(location, version), "content")
     except (PySparkException, Py4JJavaError):  # A catalog denies access to its managed files.
         return []
-    return [action for text in texts for action in parse_commit(text)]
+    return parse_commit("\n".join(texts))
 
 
 def history_rows(spark: SparkSession, name: str, versions: range, limit: int) -> list[Row]:
@@ -127,13 +131,8 @@ States = tuple[tuple[object, ...] | None, ...]
 """As `Versions`, with a fingerprint that distinguishes the logs of two copies of a table."""
 
 
-def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
+def table_versions(lake: Lake, tables: Iterable[str]) -> Versions | None:
     """Return each Delta table's ID and newest version; None if that would need Spark."""
-    # A `Snapshot` is a view of another source of tables, whose versions apply.
-    if isinstance(lake, Snapshot):
-        return table_versions(lake.source, tables)
-    if not isinstance(lake, Lake) or lake.memory is not None:  # Tables in memory never change.
-        return tuple(None for _ in tables)
     if not lake.uses_delta_rs:
         return None
     try:
@@ -142,22 +141,18 @@ def table_versions(lake: TableSource, tables: Iterable[str]) -> Versions | None:
         return None
 
 
-def table_states(lake: TableSource, tables: Sequence[str]) -> States | None:
+def table_states(source: TableSource, tables: Sequence[str]) -> States | None:
     """Return each Delta table's ID, version and log fingerprint; None if that needs Spark.
 
     Caches need the fingerprint: copies of a table have its ID, and can reach the same version by
     other commits.
     """
-    if isinstance(lake, Snapshot):
-        return table_states(lake.source, tables)
-    versions = table_versions(lake, tables)
-    # Tables that are only in memory have no log to take a fingerprint of.
-    if versions is None or not isinstance(lake, Lake):
-        return versions
-    return tuple(
-        _table_state(lake, table, identity)
-        for table, identity in zip(tables, versions, strict=True)
-    )
+    if isinstance(source, Snapshot):  # It is a view of another source, whose versions apply.
+        return table_states(source.source, tables)
+    if not isinstance(source, Lake) or not source.is_stored:  # Tables in memory never change.
+        return (None,) * len(tables)
+    versions = table_versions(source, tables)
+    return versions and tuple(map(partial(_table_state, source), tables, versions))
 
 
 def _table_state(

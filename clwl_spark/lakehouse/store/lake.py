@@ -67,7 +67,6 @@ class Lake(DeltaTables):
         return LEDGER.name if self.is_in_ledger(table) else table
 
     def name_of(self, table: str) -> str:
-        """Return the name under which this lake stores a table, or a view of it."""
         if table not in INTERNAL or self.memory is not None:
             return table
         with self._ledger.lock:
@@ -302,7 +301,6 @@ class Lake(DeltaTables):
             super().delete(table, column, *values)
 
     def create(self, tables: Iterable[Table]) -> list[Creation]:
-        """Create the missing tables, and give the others the optional columns that they lack."""
         tables = list(tables)
         holders = {LEDGER if self.is_in_ledger(table.name) else table: None for table in tables}
         creations = super().create(holders)

@@ -14,6 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.rows import without_nulls
 from clwl_spark.tables import LEDGER, Table
 from clwl_spark.tables.ledger import CELLS, COMMIT, ENTRY, KIND
 
@@ -26,7 +27,7 @@ def encode(table: Table, rows: pa.Table) -> pa.Table:
     maps = [column.name for column in rows.schema if pa.types.is_map(column.type)]
     texts = []
     for row in rows.to_pylist():
-        cells = {name: value for name, value in row.items() if value is not None}
+        cells = without_nulls(row)
         cells |= {name: dict(cells[name]) for name in maps if name in cells}
         texts.append(_ENCODER.encode(cells))
     ids = secrets.randbits(62) + np.arange(len(texts))

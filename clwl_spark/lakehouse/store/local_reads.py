@@ -4,7 +4,7 @@ delta-rs reads the log and lists the files. Few rows are read with Arrow, and mo
 Parquet files. Sail's own Delta reader is not used: it rejects files that delta-rs wrote with string
 views, and finds nothing in folders with unusual names.
 
-Sail is the embedded engine. `add_actions` lists a table's data files with their statistics, and its
+`add_actions` lists a table's data files with their statistics, and its
 `num_records` is null if the file's writer did not count the rows. A *string view* is an Arrow type
 that delta-rs gives to the strings in some files, and that Arrow's datasets cannot filter.
 """
@@ -30,7 +30,7 @@ from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.types import StructField, StructType
 
-from clwl_spark.lakehouse.store.creation import LOG, has_log
+from clwl_spark.lakehouse.store.creation import commit_file, has_log
 from clwl_spark.lakehouse.store.delta_log import classify_actions, parse_commit
 from clwl_spark.lakehouse.store.looks import has_all_files, seen_text
 from clwl_spark.lakehouse.store.protocol import (
@@ -46,6 +46,8 @@ from clwl_spark.lakehouse.store.protocol import (
     unreadable_features,
 )
 from clwl_spark.lakehouse.store.table_access import note_read
+from clwl_spark.rows import only_keys
+from clwl_spark.snapshots.table_source import Values, select_rows
 from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.filesystem import access
@@ -61,8 +63,8 @@ _FEW_COMMITS: Final = 100
 _HASH_COLUMNS: Final = ("plan_id", "ending_id")
 """Columns by which statistics cannot skip files."""
 
-Selection = tuple[str, pa.Array | None]
-"""A column, and the values that the selected rows have in it; None selects all rows."""
+Selection = tuple[str, Values | pa.Array]
+"""A column, and the values that the selected rows have in it. A blank column selects all rows."""
 CountedFile = tuple[str, int]
 """A data file's path and its number of rows."""
 
@@ -92,26 +94,15 @@ def open_dataset(
     if rows is None:
         return None
 
-    rows = _with_optional_columns(rows, schema, optional)
-    if not _has_columns(rows, schema):
+    # A column that is spelled BIND has values, so it must not be read as a missing `bind`.
+    absent = optional - set(map(str.lower, rows.schema.names))
+    if absent:
+        added = [field for field in schema if field.name in absent]
+        rows = rows.replace_schema(pa.schema([*rows.schema, *added]))
+    stored_types = set(zip(rows.schema.names, rows.schema.types, strict=True))
+    if not stored_types.issuperset(zip(schema.names, schema.types, strict=True)):
         return None
     return _without_files(rows, without) if without else rows
-
-
-def _with_optional_columns(rows: Dataset, schema: pa.Schema, optional: AbstractSet[str]) -> Dataset:
-    """Add the `optional` columns of `schema` that a dataset lacks. They are read as nulls."""
-    # A column that is spelled BIND has values, so it must not be read as a missing `bind`.
-    present = {name.lower() for name in rows.schema.names}
-    lacking = [field for field in schema if field.name in optional and field.name not in present]
-    if not lacking:
-        return rows
-    return rows.replace_schema(pa.schema([*rows.schema, *lacking]))
-
-
-def _has_columns(rows: Dataset, schema: pa.Schema) -> bool:
-    """Return whether a dataset has all columns of `schema`, with the same types."""
-    actual_types = {field.name: field.type for field in rows.schema}
-    return all(actual_types.get(field.name) == field.type for field in schema)
 
 
 def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | None:
@@ -119,8 +110,7 @@ def _dataset_if_complete(folder: str, table: DeltaTable) -> FileSystemDataset | 
     # The files are looked for once per version, because a table gains files every day, and a
     # command opens it dozens of times.
     key = (folder, table.metadata().id, table.version())
-    is_complete = once_per_block(key, lambda: has_all_files(_file_paths(folder, table)))
-    if not is_complete:
+    if not once_per_block(key, lambda: has_all_files(_paths(folder, add_actions(table)))):
         return None
     try:
         return arrow_dataset(table)
@@ -133,11 +123,7 @@ def scan(
 ) -> pa.Table | None:
     """Read the selected rows of `source`, a dataset of the table in `folder`; None if that fails.
 
-    All rows of a small table are cached.
-
-    Args:
-        one_of: a column, and the values that the selected rows have in it; None selects all rows.
-        max_rows: reading may stop once there are more rows than this; None = no limit.
+    All rows of a small table are cached. Reading may stop once there are over `max_rows`.
     """
     table = open_table(folder)
     # `snapshots` is cached whatever its size. For other tables, a large one gives None.
@@ -147,7 +133,7 @@ def scan(
         if table is not None and arrow_dataset(table) is source:
             cached = read_cached(table)
             if cached is not None:
-                return select_in_memory(cached, columns, one_of)
+                return select_rows(cached, *one_of).select(columns)
         return read_selected(source, columns, one_of, max_rows)
     except (OSError, pa.ArrowException):
         return None
@@ -163,9 +149,10 @@ def read_selected(
     source: Dataset, columns: Sequence[str], one_of: Selection, max_rows: int | None = None
 ) -> pa.Table:
     """Read columns of an Arrow dataset's selected rows; stop once there are over `max_rows`."""
-    column, values = one_of
-    if values is None:
+    column, wanted = one_of
+    if not column:
         return _read_matching(source, columns, condition=None, max_rows=max_rows)
+    values = pa.array(wanted, source.schema.field(column).type)
 
     # Every file's statistics span nearly all hashes, so an index of its values selects the files.
     if column in _HASH_COLUMNS and isinstance(source, FileSystemDataset):
@@ -221,23 +208,16 @@ def _distinct_hashes(
     folder = getattr(source.filesystem, "base_path", None)
     cache = _hashes_by_file(folder, column) if folder else {}
     cached = cache.copy()  # Another thread may replace the cache's content.
-    hashes_by_file = {file: cached[file] for file in source.files if file in cached}
+    hashes_by_file = only_keys(cached, set(source.files))
     unread = _without_files(source, hashes_by_file.keys())
-    hashes_by_file |= _read_distinct_hashes(unread, column, hash_type)
+    chunks: dict[str, list[pa.Array]] = defaultdict(list)
+    for batch in unread.scanner(columns=[column]).scan_batches():
+        chunks[batch.fragment.path].append(batch.record_batch[column].unique())
+    hashes_by_file |= {file: pa.chunked_array(chunks[file], hash_type) for file in unread.files}
 
     cache.clear()  # Forget the files that the table no longer has.
     cache.update(hashes_by_file)
     return hashes_by_file
-
-
-def _read_distinct_hashes(
-    source: FileSystemDataset, column: str, hash_type: pa.DataType
-) -> dict[str, pa.ChunkedArray]:
-    """Read the values that each file has in a column, without the repeats within a batch."""
-    chunks_by_file: dict[str, list[pa.Array]] = {file: [] for file in source.files}
-    for batch in source.scanner(columns=[column]).scan_batches():
-        chunks_by_file[batch.fragment.path].append(batch.record_batch[column].unique())
-    return {file: pa.chunked_array(chunks, hash_type) for file, chunks in chunks_by_file.items()}
 
 
 @lru_cache(maxsize=8)
@@ -259,17 +239,7 @@ def searchable(source: Dataset, column: str, values: Sequence[str]) -> Dataset:
     return dataset(read_selected(source, source.schema.names, (column, wanted)))
 
 
-def select_in_memory(rows: pa.Table, columns: Sequence[str], one_of: Selection) -> pa.Table:
-    """Return columns of an Arrow table's selected rows."""
-    column, values = one_of
-    projected = rows.select(columns)
-    if values is None:
-        return projected
-    return projected.filter(pc.is_in(rows[column], values))
-
-
 def _without_files(source: FileSystemDataset, names: AbstractSet[str]) -> Dataset:
-    """Return an Arrow dataset without the Parquet files that have these paths."""
     fragments = [fragment for fragment in source.get_fragments() if fragment.path not in names]
     return FileSystemDataset(fragments, source.schema, source.format, source.filesystem)
 
@@ -296,9 +266,9 @@ class NewFiles:
 
 
 def active_files(
-    folder: str, version: int, at_least: Mapping[str, int] | None = None
+    folder: str, version: int | None, at_least: Mapping[str, int] | None = None
 ) -> list[tuple[str, int]] | None:
-    """List the (path, row count) of the data files in a version of a Delta table.
+    """List the (path, row count) of the data files in a version of a table; None = the newest.
 
     Files below the column minimums in `at_least` are skipped. The result is None if the log lacks
     the version, or the table has deletion vectors.
@@ -317,10 +287,8 @@ def _active_files(
         return None  # The files may still hold rows that were deleted.
 
     files = files_reaching(table, at_least or {})
-    paths = (join_path(folder, name) for name in files["name"].to_pylist())
-    logged_counts = files["num_records"].to_pylist()
     try:
-        return sorted(map(_with_row_count, paths, logged_counts))
+        return sorted(map(_with_row_count, _paths(folder, files), files["num_records"].to_pylist()))
     except (OSError, pa.ArrowException):
         return None
 
@@ -328,11 +296,9 @@ def _active_files(
 def count_rows(folder: str, table: DeltaTable) -> int:
     """Count a table's rows from its log. An unreadable file without statistics counts as 0."""
     logged_counts = add_actions(table)["num_records"]
-    if logged_counts.null_count:
-        # Some writer recorded no count, so the footers of its files are read.
-        files = _active_files(folder, table)
-        if files:
-            return sum(row_count for _, row_count in files)
+    # If some writer recorded no count, the footers of its files are read.
+    if logged_counts.null_count and (files := _active_files(folder, table)):
+        return sum(row_count for _, row_count in files)
     return pc.sum(logged_counts).as_py() or 0
 
 
@@ -393,8 +359,7 @@ def _removes_or_moves_rows(action: Mapping[str, Any]) -> bool:
 def commit_actions(folder: str, first: int, last: int) -> Iterator[list[dict[str, Any]]]:
     """Yield the actions of each Delta commit in a range; raise OSError if one has expired."""
     for version in range(first, last + 1):
-        commit = seen_text(join_path(folder, LOG, f"{version:020}.json"))
-        yield parse_commit(commit)
+        yield parse_commit(seen_text(commit_file(folder, version)))
 
 
 def _added_files(folder: str, actions: Sequence[dict[str, Any]]) -> Iterator[tuple[str, int]]:
@@ -421,9 +386,9 @@ def newest_version(folder: str) -> int | None:
     return None if delta is None else int(delta.version())
 
 
-def _file_paths(folder: str, table: DeltaTable) -> list[str]:
-    """Return the full paths of a Delta table's current data files."""
-    return [join_path(folder, name) for name in add_actions(table)["name"].to_pylist()]
+def _paths(folder: str, files: pa.Table) -> list[str]:
+    """Return the full paths of some rows of `add_actions`."""
+    return [join_path(folder, name) for name in files["name"].to_pylist()]
 
 
 INLINE_ROWS: Final = 20_000
@@ -458,7 +423,13 @@ def table_frame(
     rows = None
     try:
         if _is_inlined(spark, table, files, types):
-            rows = _read_into_memory(table, folder, names, types, total_files=len(all_files))
+            if len(files) == len(all_files):
+                is_snapshots = base_name(folder) == SNAPSHOTS.name
+                rows = (_snapshot_rows if is_snapshots else _read_all_rows)(table).select(
+                    types.names
+                )
+            else:
+                rows = _read_some_files(table, _paths(folder, files), types)
     except (DeltaError, OSError, pa.ArrowException):
         if on_sail:  # It has no other reader to fall back on.
             raise
@@ -470,17 +441,6 @@ def table_frame(
         # Other programs can write invalid UTF-8, which Arrow rejects.
         rows = with_valid_utf8(rows)
     return frame_from_arrow(spark, rows, types)
-
-
-def _read_into_memory(
-    table: DeltaTable, folder: str, names: Sequence[str], types: StructType, total_files: int
-) -> pa.Table:
-    """Read the named files of a table that has `total_files`, through the cache that suits them."""
-    if len(names) != total_files:
-        paths = [join_path(folder, name) for name in names]
-        return _read_some_files(table, paths, types)
-    read_all = _snapshot_rows if base_name(folder) == SNAPSHOTS.name else _read_all_rows
-    return read_all(table).select(types.names)
 
 
 def _read_some_files(table: DeltaTable, files: Sequence[str], types: StructType) -> pa.Table:
@@ -506,12 +466,8 @@ def frame_schema(table: DeltaTable, like: Table | None) -> StructType:
     """Return a table's schema as nullable columns, without undeclared partition columns."""
     fields = StructType.fromJson(json.loads(table.schema().to_json()))
     partition_columns = table.metadata().partition_columns
-    kept = []
-    for field in fields:
-        is_declared = like is None or field.name.lower() in like.names
-        if is_declared or field.name not in partition_columns:
-            kept.append(field)
-    return _nullable_schema(kept)
+    undeclared = set(partition_columns) - set(partitions_among(table, like.names)) if like else ()
+    return _nullable_schema(field for field in fields if field.name not in undeclared)
 
 
 def _nullable_schema(fields: Iterable[StructField]) -> StructType:
@@ -550,7 +506,6 @@ def files_frame(
 
 
 def _read_parquet(files: Sequence[str], types: StructType) -> pa.Table:
-    """Read Parquet files into an Arrow table with these types."""
     schema = to_arrow_schema(types)
     if not files:
         return schema.empty_table()

@@ -17,11 +17,11 @@ import random
 import re
 import time
 import uuid
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Container, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, TypedDict
+from typing import Final, TypedDict
 
 import pyarrow as pa
 from deltalake import (
@@ -41,7 +41,7 @@ from clwl_spark.errors import InputError, LakeStateError, OtherWriterError
 from clwl_spark.lakehouse.store.creation import (
     CONSTRAINT,
     INTERIM_SUFFIX,
-    LOG,
+    commit_file,
     delta_table,
     has_declared_properties,
     outdated_checks,
@@ -49,8 +49,8 @@ from clwl_spark.lakehouse.store.creation import (
 from clwl_spark.lakehouse.store.looks import look_again
 from clwl_spark.lakehouse.store.protocol import (
     cache_table,
-    has_transaction,
     has_unsafe_name,
+    newest_transaction,
     open_table,
     open_to_write,
     unknown_features,
@@ -66,7 +66,7 @@ from clwl_spark.spark.filesystem.files import (
     read_text,
     store_error,
 )
-from clwl_spark.spark.filesystem.locations import base_name, is_store, join_path
+from clwl_spark.spark.filesystem.locations import base_name, is_store
 from clwl_spark.tables import Table
 
 _WAIT_SECONDS: Final = 0.025
@@ -105,25 +105,35 @@ class _Attempts:
 
     def has_arrived(self) -> bool:
         """Return whether the last attempt is in the log, although it reported an error."""
-        return _has_commit(self.folder, self.base_version, self.token)
-
-    def require_none_in_flight(self) -> None:
-        """Raise if an earlier attempt timed out, because its commit may still arrive.
-
-        This is called before the write is left to Spark, which could then write the rows twice.
-        """
-        if self.timeouts:
-            timeout = TimeoutError("a Delta commit timed out and may still complete")
-            raise store_error(self.folder, timeout)
+        if self.base_version is None or not self.token:
+            return False
+        # Ask for each file by name, because the store's listing may lag.
+        version = self.base_version + 1
+        while is_file(commit_file(self.folder, version)):
+            if self.token in read_text(commit_file(self.folder, version)):
+                return True
+            version += 1
+        return False
 
     def wait_or_raise(self, error: DeltaError | OSError) -> None:
-        """Count a failed attempt, and wait before the next. Raise if another one cannot help."""
-        self.conflicts += isinstance(error, CommitFailedError)
+        """Wait before the next attempt. Raise unless a conflict or a timeout has retries left."""
+        folder = self.folder
         self.timeouts += is_put_timeout(error)
-        conflicts_left = self.max_conflicts - self.conflicts
-        _raise_unless_retryable(
-            self.folder, error, conflicts_left=conflicts_left, timeouts=self.timeouts
-        )
+        if isinstance(error, CommitFailedError):
+            self.conflicts += 1
+            if self.conflicts > self.max_conflicts:
+                lake_folder, _, _ = folder.rpartition("/")
+                raise OtherWriterError(
+                    f"could not write to table {base_name(folder)} of lake {lake_folder}, because "
+                    "another process kept writing to it at the same time. Run the command again; "
+                    "it resumes where it stopped"
+                ) from error
+        else:
+            storage_error = as_store_error(folder, error) if is_store(folder) else None
+            if storage_error is None:
+                raise error
+            if not is_put_timeout(error) or self.timeouts > access.current_storage().retries:
+                raise storage_error from None
         _wait(self.conflicts)
 
 
@@ -156,9 +166,11 @@ def commit(
         if attempts.has_arrived():  # An attempt that timed out can arrive late.
             return True
         if table is None:
-            attempts.require_none_in_flight()
+            if attempts.timeouts:  # That commit may still arrive, and Spark would double its rows.
+                timeout = TimeoutError("a Delta commit timed out and may still complete")
+                raise store_error(folder, timeout)
             return False
-        if once and has_transaction(folder, table, *once):
+        if once and newest_transaction(folder, table, once[0]) >= once[1]:
             return True
 
         base_version = table.version()
@@ -207,8 +219,6 @@ def _commit_count_after(base_version: int) -> int:
 
 
 def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None) -> CommitOptions:
-    """Return delta-rs' options for a commit: unique token, idempotency ID and log clean-up."""
-    cleans_up = _should_clean_log(table)
     # Where transactions expire, Spark drops one without this timestamp at once.
     last_updated = time.time_ns() // 1_000_000
     return {
@@ -220,7 +230,7 @@ def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None)
         ),
         # None leaves the decision to the table's properties.
         "post_commithook_properties": PostCommitHookProperties(
-            cleanup_expired_logs=None if cleans_up else False
+            cleanup_expired_logs=None if _should_clean_log(table) else False
         ),
     }
 
@@ -239,61 +249,15 @@ def _should_clean_log(table: DeltaTable) -> bool:
     return gets_checkpoint and is_understood and cleans_log(properties)
 
 
-def _has_commit(folder: str, after: int | None, token: str) -> bool:
-    """Return whether a Delta commit after a version carries this writer's unique token.
-
-    `after` is the version on which the last attempt was built, and None before the first attempt.
-    `token` is blank in a local folder, where a commit is never in doubt.
-    """
-    if after is None or not token:
-        return False
-    # Ask for each file by name, because the store's listing may lag.
-    version = after + 1
-    while is_file(_commit_file(folder, version)):
-        if token in read_text(_commit_file(folder, version)):
-            return True
-        version += 1
-    return False
-
-
-def _commit_file(folder: str, version: int) -> str:
-    return join_path(folder, LOG, f"{version:020}.json")
-
-
 def _require_commit_file(folder: str, version: int, error: Exception) -> None:
     """Explain a write that failed because the newest version exists only as a Delta checkpoint."""
-    file = _commit_file(folder, version)
+    file = commit_file(folder, version)
     if "Invalid table version" in str(error) and not is_file(file):
         raise LakeStateError(
             f"cannot write to table {base_name(folder)}, because its newest commit file, {file}, "
             "is missing. Restore that file. Or, to continue without that commit, move "
             f"{version:020}.checkpoint* and _last_checkpoint out of that folder. Then retry"
         ) from error
-
-
-def _raise_unless_retryable(
-    folder: str, error: Exception, conflicts_left: int, timeouts: int
-) -> None:
-    """Raise a failed Delta commit's error, unless it is a conflict or timeout with retries left.
-
-    `conflicts_left` is negative once there were too many conflicts. `timeouts` is the number of the
-    store's timeouts so far. Both include this error.
-    """
-    if isinstance(error, CommitFailedError):
-        if conflicts_left >= 0:
-            return
-        lake_folder, _, _ = folder.rpartition("/")
-        raise OtherWriterError(
-            f"could not write to table {base_name(folder)} of lake {lake_folder}, "
-            "because another process kept writing to it at the same time. Run the command again; "
-            "it resumes where it stopped"
-        ) from error
-
-    storage_error = as_store_error(folder, error) if is_store(folder) else None
-    if storage_error is None:
-        raise error
-    if not is_put_timeout(error) or timeouts > access.current_storage().retries:
-        raise storage_error from None
 
 
 def _wait(conflicts: int) -> None:
@@ -311,23 +275,22 @@ def append_rows(
     """Append rows with delta-rs, unless already written as `once`; False if Spark must write."""
 
     def append(delta: DeltaTable, options: CommitOptions) -> None:
-        row_count = _count_rows(rows)
+        source, row_count = _as_source(rows)
         if row_count:
-            source = rows if isinstance(rows, pa.Table) else _batch_reader(rows, row_count)
             write_deltalake(delta, source, mode="append", **options)
 
     return _commit_if_declared(folder, table, append, once)
 
 
-def _batch_reader(rows: Dataset, count: int) -> pa.RecordBatchReader:
-    """Stream an Arrow dataset as record batches, with little read-ahead if it is large."""
+def _as_source(rows: pa.Table | Dataset) -> tuple[pa.Table | pa.RecordBatchReader, int]:
+    """Return rows for delta-rs, and their number. A large dataset gets little read-ahead."""
+    if isinstance(rows, pa.Table):
+        return rows, rows.num_rows
+    count = rows.count_rows()
     if count <= _READ_AHEAD:
-        return rows.scanner().to_reader()
-    return rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False).to_reader()
-
-
-def _count_rows(rows: pa.Table | Dataset) -> int:
-    return int(rows.num_rows if isinstance(rows, pa.Table) else rows.count_rows())
+        return rows.scanner().to_reader(), count
+    scanner = rows.scanner(batch_readahead=1, fragment_readahead=1, use_threads=False)
+    return scanner.to_reader(), count
 
 
 def merge_rows(
@@ -366,7 +329,7 @@ def replace_rows(
     """Replace the rows that meet a SQL condition, with delta-rs; False if Spark must write."""
 
     def replace(delta: DeltaTable, options: CommitOptions) -> None:
-        source = rows if isinstance(rows, pa.Table) else _batch_reader(rows, _count_rows(rows))
+        source, _ = _as_source(rows)
         write_deltalake(delta, source, mode="overwrite", predicate=condition, **options)
 
     return _commit_if_declared(folder, table, replace, once)
@@ -427,7 +390,6 @@ def add_columns(folder: str, table: Table) -> bool:
 
 
 def _missing_optional_columns(delta: DeltaTable, table: Table) -> set[str]:
-    """Return the optional columns that a stored table lacks."""
     existing = {field.name for field in delta.schema().fields}
     return {column.name for column in table.columns if column.optional} - existing
 
@@ -447,7 +409,13 @@ def renew_checks(folder: str, table: Table) -> bool:
         return False
     properties = delta.metadata().configuration
     for name, check in outdated_checks(properties, table).items():
-        _require_rows_meet(delta, table.name, check)
+        query = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (our CHECK)
+        if QueryBuilder().register("t", delta).execute(query).read_all().num_rows:
+            raise InputError(
+                f"cannot upgrade table '{table.name}': one of its rows breaks the constraint "
+                f"{check}, which this release of clwl adds. Correct or delete that row, then run "
+                "the command again"
+            )
         set_properties(folder, {CONSTRAINT + name: check})
         interim = name + INTERIM_SUFFIX
         if CONSTRAINT + interim in properties:  # Spark was interrupted while replacing the CHECK.
@@ -459,22 +427,6 @@ def set_properties(folder: str, properties: Mapping[str, str]) -> None:
     # Without this argument, delta-rs rejects a property that is not among its standard ones.
     method = partial(TableAlterer.set_table_properties, raise_if_not_exists=False)
     _alter_table(folder, method, properties)
-
-
-def _require_rows_meet(delta: DeltaTable, table: str, check: str) -> None:
-    """Raise `InputError` if an existing row breaks a new CHECK."""
-    if _has_row_that_breaks(delta, check):
-        raise InputError(
-            f"cannot upgrade table '{table}': one of its rows breaks the constraint "
-            f"{check}, which this release of clwl adds. Correct or delete that row, then run "
-            "the command again"
-        )
-
-
-def _has_row_that_breaks(delta: DeltaTable, check: str) -> bool:
-    query = f"SELECT 1 FROM t WHERE ({check}) IS NOT TRUE LIMIT 1"  # noqa: S608  (our own CHECK)
-    breaking_rows = QueryBuilder().register("t", delta).execute(query).read_all()
-    return breaking_rows.num_rows > 0
 
 
 def _alter_table(folder: str, method: Callable[..., None], argument: object) -> None:
@@ -516,27 +468,17 @@ def expire_rows(folder: str, condition: str) -> bool:
     def delete(delta: DeltaTable, options: CommitOptions) -> None:
         delta.delete(condition, **options)
 
-    return commit(folder, lambda: _open_if_deletable(folder), delete)
+    def open_if_deletable() -> DeltaTable | None:
+        delta = open_to_write(folder)
+        return delta if can_delete_rows(folder, delta) else None
 
-
-def _open_if_deletable(folder: str) -> DeltaTable | None:
-    delta = open_to_write(folder)
-    return delta if can_delete_rows(folder, delta) else None
+    return commit(folder, open_if_deletable, delete)
 
 
 def can_delete_rows(folder: str, delta: DeltaTable | None) -> bool:
     """Return whether delta-rs can safely delete rows from a table."""
     # delta-rs misreads some characters in a folder's name, and lacks some of Delta's features.
     return delta is not None and not has_unsafe_name(folder) and not unknown_features(delta)
-
-
-def clear_rows(folder: str, table: Table, columns: Sequence[str], condition: str) -> bool:
-    """Null out columns in the rows that meet a SQL condition; False if Spark must do it."""
-
-    def clear(delta: DeltaTable, options: CommitOptions) -> None:
-        delta.update(dict.fromkeys(columns, "NULL"), predicate=condition, **options)
-
-    return _commit_if_declared(folder, table, clear)
 
 
 def _commit_if_declared(
@@ -549,15 +491,8 @@ def _commit_if_declared(
 
     It is not if the table's schema or properties differ from its declaration.
     """
-    with _explaining_violations(table):
-        return commit(folder, lambda: _open_if_declared(folder, table), change, once)
-
-
-@contextmanager
-def _explaining_violations(table: Table) -> Iterator[None]:
-    """Turn a violated CHECK or NOT NULL into an `InputError` with its remedy."""
     try:
-        yield
+        return commit(folder, lambda: _open_if_declared(folder, table), change, once)
     except DeltaError as error:
         if "failed validation check" in str(error):
             checked = ", ".join(column.name for column in table.columns if column.check)
@@ -604,25 +539,19 @@ def _is_as_declared(
 
     The columns in `ignoring` are not compared.
     """
-    if unknown_features(delta):
-        return False
-    if delta.metadata().partition_columns or not has_declared_properties(properties, table):
+    is_plain = not (unknown_features(delta) or delta.metadata().partition_columns)
+    if not (is_plain and has_declared_properties(properties, table)):
         return False
     # The order may differ, because columns that a table was given later are its last ones.
-    actual = _column_signatures(delta.schema().to_json(), ignoring)
-    declared = _column_signatures(table.schema.json(), ignoring)
-    return actual == declared
+    actual = _columns_without_comments(delta.schema().to_json(), ignoring)
+    return actual == _columns_without_comments(table.schema.json(), ignoring)
 
 
-def _column_signatures(schema_json: str, ignoring: Container[str]) -> set[tuple[str, ...]]:
-    fields = json.loads(schema_json)["fields"]
-    return {_column_signature(field) for field in fields if field["name"] not in ignoring}
-
-
-def _column_signature(field: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return a column's name, type, nullability and metadata, without its comment."""
-    metadata = dict(field["metadata"])
-    metadata.pop("comment", None)
-    type_json = json.dumps(field["type"], sort_keys=True)
-    metadata_json = json.dumps(metadata, sort_keys=True)
-    return str(field["name"]), type_json, str(field["nullable"]), metadata_json
+def _columns_without_comments(schema_json: str, ignoring: Container[str]) -> dict[str, object]:
+    """Return each column's type, nullability and metadata, by name."""
+    columns = {}
+    for field in json.loads(schema_json)["fields"]:
+        if field["name"] not in ignoring:
+            field["metadata"].pop("comment", None)
+            columns[field["name"]] = field
+    return columns

@@ -1,11 +1,7 @@
 """Read the part of a growing table that a period's rows refer to by a hashed ID."""
 
-from collections.abc import Sequence
 from typing import Final
 
-import pyarrow as pa
-from deltalake import DeltaTable
-from pyarrow.dataset import FileSystemDataset
 from pyspark.sql import DataFrame
 
 from clwl_spark.lakehouse.store.lake import Lake
@@ -24,8 +20,9 @@ def read_referenced(lake: Lake, table: Table, referring: DataFrame, *columns: st
     The IDs are those that `referring` has in the first of these columns. A small table is read
     whole, and so is one that only Spark reaches, because the look-up would cost more than it saves.
     """
-    delta = _log_if_worth_searching(lake, table.name)
-    if delta is None:
+    delta = lake.backend.open_log(table.name) if lake.reads_directly(table.name) else None
+    # Files that are read one by one would lack the values of partition columns.
+    if delta is None or delta.metadata().partition_columns or lake.count(table.name) <= SMALL_ROWS:
         return lake.read_or_empty(table.name)
 
     # At most `_MAX_IDS` are collected. With that many, some may be missing, so all rows are read.
@@ -38,26 +35,10 @@ def read_referenced(lake: Lake, table: Table, referring: DataFrame, *columns: st
     if source is None or files is None or may_lack_ids:
         return lake.read_or_empty(table.name)
 
-    needed_paths = _paths_with_ids(folder, source, columns, ids.drop_null())
+    needed_paths = {
+        join_path(folder, name)
+        for column in columns
+        for name in files_with_hashes(source, column, ids.drop_null())
+    }
     needed_files = [(path, row_count) for path, row_count in files if path in needed_paths]
     return lake.read_files(table.name, needed_files)
-
-
-def _log_if_worth_searching(lake: Lake, table: str) -> DeltaTable | None:
-    """Return the log of a large table whose files can be read one by one; else None."""
-    delta = lake.backend.open_log(table) if lake.reads_directly(table) else None
-    # Files that are read one by one would lack the values of partition columns.
-    if delta is None or delta.metadata().partition_columns or lake.count(table) <= SMALL_ROWS:
-        return None
-    return delta
-
-
-def _paths_with_ids(
-    folder: str, source: FileSystemDataset, columns: Sequence[str], ids: pa.Array
-) -> set[str]:
-    """Return the paths of a table's files that have one of the IDs in any of the columns."""
-    names: set[str] = set()
-    for column in columns:
-        # Statistics cannot skip files by a hash, so each file's own IDs are searched.
-        names |= files_with_hashes(source, column, ids)
-    return {join_path(folder, name) for name in names}

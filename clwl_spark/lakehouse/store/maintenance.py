@@ -20,10 +20,12 @@ import posixpath
 import re
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from itertools import product
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
@@ -39,6 +41,7 @@ from deltalake.transaction import AddAction, RemoveAction
 from clwl_spark.errors import ClwlError, EngineError, OtherWriterError
 from clwl_spark.lakehouse.store.creation import LOG, delta_table
 from clwl_spark.lakehouse.store.delta_log import COMMIT_FILE, COMPACTION, parse_commit
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.local_reads import commit_actions
 from clwl_spark.lakehouse.store.local_writes import CommitOptions, commit
 from clwl_spark.lakehouse.store.periods import Period
@@ -49,7 +52,7 @@ from clwl_spark.lakehouse.store.protocol import (
     open_table,
     unknown_features,
 )
-from clwl_spark.lakehouse.store.retention import LOG_RETENTION, Retention, effective_retention
+from clwl_spark.lakehouse.store.retention import LOG_RETENTION, effective_retention
 from clwl_spark.spark.filesystem.files import (
     FileEntry,
     copy_into,
@@ -90,56 +93,28 @@ def group_small_files(table: DeltaTable, enough_rows: int = _NO_LIMIT) -> list[l
 
     A file with at least `enough_rows` rows is not small, whatever its size.
     """
-    target_size = _target_file_size(table)
-    groups = []
-    for files in _small_files_by_bucket(table, target_size, enough_rows).values():
-        groups += _split_by_size(files, target_size)
-    return [group for group in groups if len(group) > 1]
-
-
-def _small_files_by_bucket(
-    table: DeltaTable, target_size: int, enough_rows: int
-) -> dict[str, list[File]]:
-    """Return a table's small files, oldest first, in buckets of those that may be combined.
-
-    A bucket's files are of the same partition, and of the same day if that day has many rows.
-    """
-    partition_fields = [f"partition.{column}" for column in table.metadata().partition_columns]
-    fields = ["path", "name", "size_bytes", "num_records", "modification_time", *partition_fields]
+    metadata = table.metadata()
+    # A setting with a unit, such as "1gb", is ignored.
+    configured = metadata.configuration.get(_TARGET_SIZE_PROPERTY, "")
+    target_size = int(configured) if configured.isdecimal() else _DEFAULT_TARGET_SIZE
+    # Files are combined within a partition, and within a day if that day has many rows.
+    bucket_fields = ["day", *(f"partition.{column}" for column in metadata.partition_columns)]
+    fields = ["path", "name", "size_bytes", "num_records", "modification_time", *bucket_fields]
     all_files = add_actions(table)
-    files = all_files.select(fields).append_column("day", _busy_days(all_files))
-
-    bucket_fields = [*partition_fields, "day"]
+    files = all_files.append_column("day", _busy_days(all_files)).select(fields)
+    bucket_of = itemgetter(*bucket_fields)
     files_by_bucket: dict[str, list[File]] = defaultdict(list)
     for file in files.sort_by("modification_time").to_pylist():
-        if _is_small(file, target_size, enough_rows) and is_removable(file["path"], file["name"]):
-            bucket = repr([file[field] for field in bucket_fields])
-            files_by_bucket[bucket].append(file)
-    return files_by_bucket
-
-
-def _is_small(file: File, target_size: int, enough_rows: int) -> bool:
-    row_count = file["num_records"] or 0  # It is null if the file's writer did not count.
-    return bool(file["size_bytes"] < target_size and row_count < enough_rows)
-
-
-def _split_by_size(files: Sequence[File], max_bytes: int) -> list[list[File]]:
-    """Split files into consecutive groups of at most `max_bytes` each."""
-    groups: list[list[File]] = [[]]
-    last_group_bytes = 0
-    for file in files:
-        if last_group_bytes + file["size_bytes"] > max_bytes:
-            groups.append([])
-            last_group_bytes = 0
-        groups[-1].append(file)
-        last_group_bytes += file["size_bytes"]
-    return groups
-
-
-def _target_file_size(table: DeltaTable) -> int:
-    """Return the bytes of a compacted file. A setting with a unit, such as "1gb", is ignored."""
-    configured = table.metadata().configuration.get(_TARGET_SIZE_PROPERTY, "")
-    return int(configured) if configured.isdecimal() else _DEFAULT_TARGET_SIZE
+        row_count = file["num_records"] or 0  # It is null if the file's writer did not count.
+        is_small = file["size_bytes"] < target_size and row_count < enough_rows
+        if is_small and is_removable(file["path"], file["name"]):
+            files_by_bucket[repr(bucket_of(file))].append(file)
+    return [
+        list(group)
+        for bucket in files_by_bucket.values()
+        for group in group_by_rows(bucket, target_size, itemgetter("size_bytes"))
+        if len(group) > 1
+    ]
 
 
 def _busy_days(files: pa.Table) -> pa.Array:
@@ -202,8 +177,18 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
         OtherWriterError: another writer removed one of the files, or is always faster.
         DeltaError: a file cannot be read, or spells a column of the table in another case.
     """
-    added, removed = _rewrite_groups(folder, table, groups)
-    old_paths = {file["path"] for group in groups for file in group}
+    now_millis = int(time.time() * 1000)
+    added: list[AddAction] = []
+    removed: list[RemoveAction] = []
+    old_paths = set()
+    for group in groups:
+        new_files = _rewrite_files(folder, table, group)
+        added += new_files
+        # A group lies in one partition. If its files have no rows, there is no new file.
+        partition_values = dict(new_files[0].partition_values) if new_files else None
+        for file in group:
+            removed.append(_remove_action(file, now_millis, partition_values, data_change=False))
+            old_paths.add(file["path"])
 
     def swap(newest: DeltaTable, options: CommitOptions) -> None:
         active_paths = set(add_actions(newest)["path"].to_pylist())
@@ -215,45 +200,26 @@ def compact(folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]) ->
                 f"could not compact table {folder}, because another process rewrote its files at "
                 "the same time. Run the command again"
             )
-        _commit_compaction(newest, [*added, *removed], options)
+        # This tells readers of the history that no row is new.
+        metadata = {
+            **(options["commit_properties"].custom_metadata or {}),
+            "userMetadata": COMPACTION,
+        }
+        # Commit only as the very next version, because a later one may lack the files.
+        options["commit_properties"] = CommitProperties(metadata, max_commit_retries=0)
+        partition_columns = newest.metadata().partition_columns
+        actions: list[AddAction | RemoveAction] = [*added, *removed]
+        newest.create_write_transaction(
+            actions, "append", newest.schema(), partition_columns, **options
+        )
 
     try:
         commit(folder, lambda: delta_table(folder), swap, conflicts=_MAX_CONFLICTS)
     except OtherWriterError:
         # No version has the new files, so they would stay behind as orphans.
-        for file in added:
-            delete_file(join_path(folder, file.path))
+        for orphan in added:
+            delete_file(join_path(folder, orphan.path))
         raise
-
-
-def _rewrite_groups(
-    folder: str, table: DeltaTable, groups: Sequence[Sequence[File]]
-) -> tuple[list[AddAction], list[RemoveAction]]:
-    """Write a new file for each group. Return the actions that add those and remove the old."""
-    now_millis = int(time.time() * 1000)
-    added: list[AddAction] = []
-    removed: list[RemoveAction] = []
-    for group in groups:
-        new_files = _rewrite_files(folder, table, group)
-        added += new_files
-        # A group lies in one partition. If its files have no rows, there is no new file.
-        partition_values = dict(new_files[0].partition_values) if new_files else None
-        removed += [
-            _remove_action(file, now_millis, partition_values, data_change=False) for file in group
-        ]
-    return added, removed
-
-
-def _commit_compaction(
-    table: DeltaTable, actions: list[AddAction | RemoveAction], options: CommitOptions
-) -> None:
-    """Commit the actions, marked so that readers of the history know that no row is new."""
-    metadata = dict(options["commit_properties"].custom_metadata or {})
-    metadata["userMetadata"] = COMPACTION
-    # Commit only as the very next version, because a later one may lack the files.
-    options["commit_properties"] = CommitProperties(metadata, max_commit_retries=0)
-    partition_columns = table.metadata().partition_columns
-    table.create_write_transaction(actions, "append", table.schema(), partition_columns, **options)
 
 
 def _remove_action(
@@ -280,65 +246,23 @@ def period_removal(
     actions: list[AddAction | RemoveAction] = []
     # The statistics select the files that may have such rows, and reading them shows which do.
     for file in files_reaching(table, period.at_least).to_pylist():
-        is_in_period = _period_mask(folder, file, period, deciding_columns)
+        batches = _read_batches(
+            _path_or_bytes(join_path(folder, file["name"])), file, deciding_columns
+        )
+        is_in_period = pa.chunked_array(map(period.mask, batches), pa.bool_())
         if not pc.any(is_in_period).as_py():
             continue
-        _require_removable(folder, file)
+        if not is_removable(file["path"], file["name"]):
+            raise EngineError(
+                f"cannot replace the file {file['path']} of table {base_name(folder)}, because of "
+                "its name. Run OPTIMIZE on the table with Spark, then run the command again"
+            )
         actions.append(_remove_action(file, now_millis, partition_values={}, data_change=True))
         if not pc.all(is_in_period).as_py():
             remainders = _rewrite_files(folder, table, [file], without=period)
             # The removal counts as a change of data, so the rows that come back must too.
             actions += [replace(remainder, data_change=True) for remainder in remainders]
     return actions
-
-
-def _period_mask(folder: str, file: File, period: Period, columns: pa.Schema) -> pa.ChunkedArray:
-    """Return for each row of a data file whether it is in a period. Only `columns` are read."""
-    source = _path_or_bytes(join_path(folder, file["name"]))
-    batches = _read_batches(source, file, columns)
-    return pa.chunked_array(map(period.mask, batches), pa.bool_())
-
-
-def _require_removable(folder: str, file: File) -> None:
-    if not is_removable(file["path"], file["name"]):
-        raise EngineError(
-            f"cannot replace the file {file['path']} of table {base_name(folder)}, because of "
-            "its name. Run OPTIMIZE on the table with Spark, then run the command again"
-        )
-
-
-class _GroupReader:
-    """Reads a group of data files in a table's schema, minus the rows of the period `without`.
-
-    Attributes:
-        failure: why `batches` ended early; '' if it did not. The error is not raised, because it
-            would come back from delta-rs with a traceback in its text.
-    """
-
-    def __init__(
-        self, folder: str, files: Sequence[File], schema: pa.Schema, without: Period | None
-    ) -> None:
-        self._files = files
-        self._schema = schema
-        self._without = without
-        # Download now: the readers for Azure and Google cannot run while delta-rs waits for rows.
-        self._sources = [_path_or_bytes(join_path(folder, file["name"])) for file in files]
-        self.failure = ""
-
-    def batches(self) -> Iterator[pa.RecordBatch]:
-        """Yield the files' rows, and stop at the first file that cannot be read."""
-        for file, source in zip(self._files, self._sources, strict=True):
-            try:
-                for rows in _read_batches(source, file, self._schema):
-                    yield self._kept_rows(rows)
-            except (OSError, pa.ArrowException) as error:
-                self.failure = f"{file['path']}: {error}"
-                return
-
-    def _kept_rows(self, rows: pa.RecordBatch) -> pa.RecordBatch:
-        if self._without is None:
-            return rows
-        return rows.filter(pc.invert(self._without.mask(rows)))
 
 
 def _rewrite_files(
@@ -349,12 +273,26 @@ def _rewrite_files(
     The rows go to a temporary table first, so that delta-rs computes the file's statistics.
     """
     schema = pa.schema(table.schema().to_arrow())
-    reader = _GroupReader(folder, group, schema, without)
+    # Download now: the readers for Azure and Google cannot run while delta-rs waits for rows.
+    sources = [_path_or_bytes(join_path(folder, file["name"])) for file in group]
+    failures = []
+
+    def batches() -> Iterator[pa.RecordBatch]:
+        for file, source in zip(group, sources, strict=True):
+            try:
+                for rows in _read_batches(source, file, schema):
+                    yield rows.filter(pc.invert(without.mask(rows))) if without else rows
+            except (OSError, pa.ArrowException) as error:
+                # If it were raised here, delta-rs would put a traceback in its text.
+                failures.append(f"{file['path']}: {error}")
+                return
+
     with closing(TemporaryFolder("clwl-compaction-")) as scratch:
-        rows = pa.RecordBatchReader.from_batches(schema, reader.batches())
-        _write_temporary_table(scratch.path, rows, table)
-        if reader.failure:
-            raise DeltaError(reader.failure)
+        _write_temporary_table(
+            scratch.path, pa.RecordBatchReader.from_batches(schema, batches()), table
+        )
+        if failures:
+            raise DeltaError(failures[0])
         # The temporary table's only commit lists the new files with their statistics.
         first_commit = next(commit_actions(str(scratch.path), first=0, last=0))
         new_files = [action["add"] for action in first_commit if "add" in action]
@@ -392,42 +330,27 @@ def _read_batches(
     # Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds.
     with pq.ParquetFile(source, coerce_int96_timestamp_unit="us") as parquet:
         present = set(parquet.schema_arrow.names)
-        _require_same_case(present, schema)
-        # What a column holds if the file lacks it: its partition value, or else null.
-        fillers = {
-            field.name: pa.scalar(file.get(f"partition.{field.name}"), field.type)
-            for field in schema
-        }
+        # A rewrite would null out a column that the file spells in another case.
+        lower_case_names = set(map(str.lower, schema.names))
+        for name in sorted(present - set(schema.names)):
+            if name.lower() in lower_case_names:
+                raise pa.ArrowInvalid(
+                    f"a Parquet file's column {name} is spelled in a different case from the "
+                    "table's column"
+                )
         # Other columns are left out, as readers do: with the change data feed, files have some.
         names_to_read = [name for name in schema.names if name in present]
         for batch in parquet.iter_batches(_BATCH_ROWS, columns=names_to_read):
-            yield _conform_batch(batch, schema, fillers)
-
-
-def _conform_batch(
-    batch: pa.RecordBatch, schema: pa.Schema, fillers: Mapping[str, pa.Scalar]
-) -> pa.RecordBatch:
-    """Cast a batch to a schema. Each column that it lacks gets its value from `fillers`."""
-    present = set(batch.schema.names)
-    columns = []
-    for field in schema:
-        if field.name in present:
-            columns.append(batch[field.name].cast(field.type))
-        else:
-            columns.append(pa.repeat(fillers[field.name], len(batch)))
-    return pa.RecordBatch.from_arrays(columns, schema=schema)
-
-
-def _require_same_case(file_columns: set[str], schema: pa.Schema) -> None:
-    """Raise if a file spells a table's column in another case, as a rewrite would null it out."""
-    lower_case_names = set(map(str.lower, schema.names))
-    unknown = file_columns - set(schema.names)
-    misspelled = [name for name in unknown if name.lower() in lower_case_names]
-    if misspelled:
-        raise pa.ArrowInvalid(
-            f"a Parquet file's column {min(misspelled)} is spelled in a different case from "
-            "the table's column"
-        )
+            # A column that the file lacks has its partition value, or else null.
+            columns = [
+                batch[field.name].cast(field.type)
+                if field.name in present
+                else pa.repeat(
+                    pa.scalar(file.get(f"partition.{field.name}"), field.type), len(batch)
+                )
+                for field in schema
+            ]
+            yield pa.RecordBatch.from_arrays(columns, schema=schema)
 
 
 def _copy_into_table(scratch: Path, folder: str, add: File) -> AddAction:
@@ -493,21 +416,6 @@ class TableUpkeep:
     note: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class _Garbage:
-    """The files of a table that may be deleted. `orphan_count` counts among the data files."""
-
-    data_files: Sequence[str] = ()
-    orphan_count: int = 0
-    log_files: Sequence[FileEntry] = ()
-    total_bytes: int = 0
-
-    def delete(self) -> None:
-        log_paths = [file.place for file in self.log_files]
-        for path in (*self.data_files, *log_paths):
-            delete_file(path)
-
-
 def maintain_folder(
     folder: str, permission: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
@@ -520,65 +428,50 @@ def maintain_folder(
     retention = effective_retention(table.metadata().configuration, keep)
 
     # The files that may go are found first, and deleted last.
-    garbage = _Garbage()
+    data_files: list[str] = []
+    orphan_count = 0
+    log_files: list[FileEntry] = []
     if permission.vacuum:
-        garbage = _find_garbage(folder, table, log, retention, permission.log_from)
+        data_files, orphan_count = _unneeded_files(folder, table, log, retention.files)
+        log_files = _expired_log_files(log, retention.log, permission.log_from)
+    bytes_freed = sum(map(file_size, data_files)) + sum(file.size for file in log_files)
+    # delta-rs shortens the log whenever it compacts or checkpoints. It goes by the table's
+    # retention, and knows neither `keep` nor the streams.
+    would_delete = _files_before_checkpoint(log, _now() - retention.delta_log, log_from=None)
+    if not set(would_delete) <= set(log_files):
+        why = permission.why or LOG_AT_RISK
+        permission = replace(permission, compact=False, checkpoint=False, why=why)
 
-    # A compaction or a checkpoint makes delta-rs clean up the log, so both are withheld if that
-    # would delete commits which are still needed.
-    allowed = _protect_log(retention, log, permission, garbage.log_files)
     files_before = len(add_actions(table))
     files_after = files_before
     note = ""
-    if allowed.compact:
+    if permission.compact:
         files_after, note = _compact_all(folder, table, dry_run=dry_run)
-
-    checkpoint = None
-    if allowed.checkpoint:
-        # A dry run counts the commit that its compaction would have made.
-        skipped_commits = int(dry_run and files_after != files_before)
-        checkpoint = _write_checkpoint_if_due(table, log, skipped_commits, dry_run=dry_run)
+    # A dry run counts the commit that its compaction would have made.
+    version = table.version() + int(dry_run and files_after != files_before)
+    checkpoints = [
+        _version_of(file)
+        for file in log
+        if _VERSION_PREFIX.match(file.name) and ".checkpoint." in file.name
+    ]
+    commits_since = version - max(checkpoints, default=0)
+    is_checkpoint_due = permission.checkpoint and commits_since >= _COMMITS_PER_CHECKPOINT
     if not dry_run:
-        garbage.delete()
-
+        if is_checkpoint_due:
+            table.create_checkpoint()
+        for path in (*data_files, *(file.place for file in log_files)):
+            delete_file(path)
     return TableUpkeep(
         table=base_name(folder),
         files_before=files_before,
         files_after=files_after,
-        files_deleted=len(garbage.data_files),
-        orphans=garbage.orphan_count,
-        log_files_deleted=len(garbage.log_files),
-        bytes_freed=garbage.total_bytes,
-        log_checkpoint=checkpoint,
-        note=allowed.why or note,
+        files_deleted=len(data_files),
+        orphans=orphan_count,
+        log_files_deleted=len(log_files),
+        bytes_freed=bytes_freed,
+        log_checkpoint=version if is_checkpoint_due else None,
+        note=permission.why or note,
     )
-
-
-def _find_garbage(
-    folder: str,
-    table: DeltaTable,
-    log: Sequence[FileEntry],
-    retention: Retention,
-    log_from: int | None,
-) -> _Garbage:
-    """Return the files that neither a version within `retention` nor a stream needs."""
-    data_files, orphan_count = _unneeded_files(folder, table, log, retention.files)
-    log_files = _expired_log_files(log, retention.log, log_from)
-    total_bytes = sum(map(file_size, data_files)) + sum(file.size for file in log_files)
-    return _Garbage(data_files, orphan_count, log_files, total_bytes)
-
-
-def _write_checkpoint_if_due(
-    table: DeltaTable, log: Sequence[FileEntry], skipped_commits: int, *, dry_run: bool
-) -> int | None:
-    """Return the version of the log's new checkpoint; None if none is due.
-
-    A dry run writes nothing, and counts its `skipped_commits` as if they had been made.
-    """
-    checkpoint = _checkpoint_due(log, table.version() + skipped_commits)
-    if checkpoint is not None and not dry_run:
-        table.create_checkpoint()
-    return checkpoint
 
 
 def _expired_log_files(
@@ -644,7 +537,11 @@ def _unneeded_files(
     folder: str, table: DeltaTable, log: Sequence[FileEntry], retention: timedelta
 ) -> tuple[list[str], int]:
     """Return the data files that no version within `retention` needs, and how many are orphans."""
-    candidates = _old_data_files(folder, table, retention)
+    vacuumed = _vacuum_candidates(table, retention, full=True)
+    candidates = [name for name in vacuumed if name.endswith(".parquet")]
+    candidates += [
+        file.name for file in unfinished_files(folder) if file.changed_at <= _now() - retention
+    ]
     if not candidates:
         return [], 0
 
@@ -653,34 +550,18 @@ def _unneeded_files(
     # delta-rs takes a live file for an orphan if the log spells its path differently.
     live = set(map(_listed_name, add_actions(table)["path"].to_pylist()))
     needed = recently_removed | live
-    unneeded = [name for name in candidates if _can_delete(folder, name, needed)]
+    # For an absolute path, `_listed_name` gives only the last part. The log still names the files
+    # that an earlier run deleted.
+    unneeded = [
+        name
+        for name in candidates
+        if needed.isdisjoint([name, base_name(name)]) and is_file(join_path(folder, name))
+    ]
 
     # A checkpoint remembers removed files whose commits have expired, but not change data files.
     logged |= set(_vacuum_candidates(table, retention, full=False))
-    orphan_count = sum(_is_orphan(name, logged) for name in unneeded)
+    orphan_count = sum(not name.startswith(_CHANGE_DATA_FOLDER) for name in set(unneeded) - logged)
     return [join_path(folder, name) for name in unneeded], orphan_count
-
-
-def _can_delete(folder: str, name: str, needed: set[str]) -> bool:
-    """Return whether a data file still exists, and is not among the `needed` ones."""
-    # For an absolute path, `_listed_name` gives only the last part.
-    is_needed = name in needed or base_name(name) in needed
-    # The log still names the files that an earlier run deleted.
-    return not is_needed and is_file(join_path(folder, name))
-
-
-def _is_orphan(name: str, logged: set[str]) -> bool:
-    return name not in logged and not name.startswith(_CHANGE_DATA_FOLDER)
-
-
-def _old_data_files(folder: str, table: DeltaTable, retention: timedelta) -> list[str]:
-    """Return the Parquet files that delta-rs would vacuum, and old files of unfinished writes."""
-    vacuumed = _vacuum_candidates(table, retention, full=True)
-    parquet_files = [name for name in vacuumed if name.endswith(".parquet")]
-    abandoned = [
-        file.name for file in unfinished_files(folder) if file.changed_at <= _now() - retention
-    ]
-    return parquet_files + abandoned
 
 
 def _vacuum_candidates(table: DeltaTable, keep: timedelta, *, full: bool) -> list[str]:
@@ -697,20 +578,15 @@ def _files_in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], 
         if not COMMIT_FILE.fullmatch(log_file.name):
             continue
         is_young = log_file.changed_at > since
-        for kind, path in _file_actions(read_text(log_file.place)):
-            logged.add(path)
-            if kind == "remove" and is_young:
-                removed.add(path)
+        for action, kind in product(
+            parse_commit(read_text(log_file.place)), ("add", "remove", "cdc")
+        ):
+            if action.get(kind):
+                name = _listed_name(action[kind]["path"])
+                logged.add(name)
+                if kind == "remove" and is_young:
+                    removed.add(name)
     return logged, removed
-
-
-def _file_actions(commit: str) -> Iterator[tuple[str, str]]:
-    """Yield (action, file name) for each add, remove and cdc action in a commit's text."""
-    for action in parse_commit(commit):
-        for kind in ("add", "remove", "cdc"):
-            file = action.get(kind)
-            if file:
-                yield kind, _listed_name(file["path"])
 
 
 def _listed_name(path: str) -> str:
@@ -722,34 +598,6 @@ def _listed_name(path: str) -> str:
     name = posixpath.normpath(unquote(path))
     leaves_folder = is_uri(path) or name.startswith(("/", "../"))
     return base_name(name) if leaves_folder else name
-
-
-def _protect_log(
-    retention: Retention,
-    log: Sequence[FileEntry],
-    permission: Permission,
-    expired_log: Sequence[FileEntry],
-) -> Permission:
-    """Return the allowed table maintenance, minus steps that would delete needed Delta commits.
-
-    delta-rs shortens the log whenever it compacts or checkpoints. It goes by the table's retention,
-    and knows neither `keep` nor the streams. `expired_log` has the files that may go.
-    """
-    cutoff = _now() - retention.delta_log
-    delta_rs_would_delete = _files_before_checkpoint(log, cutoff, log_from=None)
-    if set(delta_rs_would_delete) <= set(expired_log):
-        return permission
-    why = permission.why or LOG_AT_RISK
-    return replace(permission, compact=False, checkpoint=False, why=why)
-
-
-def _checkpoint_due(log: Sequence[FileEntry], version: int) -> int | None:
-    """Return `version` if the Delta log's last checkpoint is ten or more behind it; else None."""
-    checkpoints = [
-        file for file in log if _VERSION_PREFIX.match(file.name) and ".checkpoint." in file.name
-    ]
-    last_checkpoint = max(map(_version_of, checkpoints), default=0)
-    return version if version - last_checkpoint >= _COMMITS_PER_CHECKPOINT else None
 
 
 def _now() -> datetime:

@@ -13,19 +13,19 @@ import hashlib
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import product
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from deltalake import DeltaTable
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.store.creation import LOG
-from clwl_spark.lakehouse.store.delta_log import Actions, Commit
+from clwl_spark.lakehouse.store.creation import commit_file
+from clwl_spark.lakehouse.store.delta_log import Actions
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import commit_actions, is_absent
@@ -37,8 +37,8 @@ from clwl_spark.lakehouse.store.protocol import (
     unreadable_features,
 )
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
-from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.spark.frames import where_greatest
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import RUNS, TABLES, Table
@@ -51,6 +51,9 @@ _MIN_PUT_TIME: Final = f"min.{c.PUT_TIME}"
 _MAX_PUT_TIME: Final = f"max.{c.PUT_TIME}"
 _NULL_PUT_TIMES: Final = f"null_count.{c.PUT_TIME}"
 """Columns of `add_actions`, with each file's statistics."""
+
+
+_APPENDED: Final = "appended times"
 
 
 class Version(NamedTuple):
@@ -77,27 +80,23 @@ class Mark:
 
     def only(self, tables: Iterable[Table]) -> "Mark":
         """Return a mark that ignores changes to all tables but these."""
-        names = [table.name for table in tables if table.name in self.versions]
-        return replace(self, versions={name: self.versions[name] for name in names})
+        return replace(self, versions=only_keys(self.versions, {table.name for table in tables}))
 
     def outdated(self, lake: Lake) -> TimeRanges:
         """Return the put times that the result does not cover now."""
         if lake.uses_delta_rs:
             return self.outdated_in_folders(lake.path)
-        return self._with_changes(lambda table, old: _changes_by_spark(lake, table, old))
+        return self._with_changes(partial(_changes_by_spark, lake))
 
     def outdated_in_folders(self, folder_of: Callable[[str], str]) -> TimeRanges:
         """Return the put times that are not covered, from the tables' logs, without Spark."""
         return self._with_changes(lambda table, old: _logged_changes(folder_of(table), table, old))
 
     def _with_changes(self, changes: Callable[[str, Version], TimeRanges]) -> TimeRanges:
-        """Return the pending times, and those that `changes` finds for each table and version."""
         times = self.pending
         for table, version in self.versions.items():
-            # Once everything is out of date, the other tables need not be read.
-            if times == ALWAYS:
-                break
-            times = times | changes(table, version)
+            if times != ALWAYS:  # Once everything is out of date, no other table need be read.
+                times |= changes(table, version)
         return times
 
 
@@ -149,7 +148,7 @@ def _current_version(lake: Lake, table: str) -> Version:
 def _digest(folder: str, version: int) -> str:
     """Return a short hash of a version's commit file; '' if the file cannot be read."""
     try:
-        commit = seen_text(join_path(folder, LOG, f"{version:020}.json"))
+        commit = seen_text(commit_file(folder, version))
     except OSError:
         return ""
     return hashlib.sha256(commit.encode()).hexdigest()[:16]
@@ -164,7 +163,11 @@ def _logged_changes(folder: str, table: str, old: Version) -> TimeRanges:
     if old == Version() and is_absent(folder):  # A rare table still has not been written.
         return NEVER
     delta = open_table(folder)
-    if delta is None or not _continues_from(folder, delta, old):
+    # The table may be gone or replaced, or may have lost commits.
+    if delta is None or str(delta.metadata().id) != old.table_id or delta.version() < old.number:
+        return ALWAYS
+    # Another commit may have taken the old version's number. A blank digest is unknown.
+    if old.digest and _digest(folder, old.number) not in ("", old.digest):
         return ALWAYS
     first_version = old.number + 1
     try:
@@ -174,14 +177,6 @@ def _logged_changes(folder: str, table: str, old: Version) -> TimeRanges:
 
     version_by_file = _changed_files(TABLES[table], commits, first_version)
     return _times_of_listed_files(folder, version_by_file, delta.version())
-
-
-def _continues_from(folder: str, delta: DeltaTable, old: Version) -> bool:
-    """Return whether a table's history still includes a version, as far as its log shows."""
-    if str(delta.metadata().id) != old.table_id or delta.version() < old.number:
-        return False  # The table was replaced, or it has lost commits.
-    # Another commit may have taken the old version's number. A blank digest is unknown.
-    return not old.digest or _digest(folder, old.number) in ("", old.digest)
 
 
 def _changed_files(table: Table, commits: Sequence[Actions], first_version: int) -> dict[str, int]:
@@ -223,7 +218,7 @@ def _times_of_listed_files(
         times = times | _file_times(files)
 
         seen = set(files["name"].to_pylist())
-        remaining = {file: listed_in for file, listed_in in remaining.items() if file not in seen}
+        remaining = without_keys(remaining, seen)
         if version in remaining.values():
             return ALWAYS  # This version lacks a file that it should list.
         version = max(remaining.values(), default=0)
@@ -236,7 +231,12 @@ def _file_times(files: pa.Table) -> TimeRanges:
     files = files.filter(may_have_rows)
     if not files.num_rows:
         return NEVER
-    if not _has_put_time_statistics(files):
+    is_complete = all(
+        statistic in files.column_names and not files[statistic].null_count
+        for statistic in (_MIN_PUT_TIME, _MAX_PUT_TIME, _NULL_PUT_TIMES)
+    )
+    # Without a time zone, a timestamp is not an instant.
+    if not (is_complete and getattr(files[_MIN_PUT_TIME].type, "tz", None)):
         return ALWAYS
 
     starts = _epoch_micros(files[_MIN_PUT_TIME])
@@ -246,16 +246,6 @@ def _file_times(files: pa.Table) -> TimeRanges:
     if pc.sum(files[_NULL_PUT_TIMES]).as_py():
         ranges.append((FIRST, FIRST + 1))  # A null time counts as FIRST.
     return TimeRanges.of(ranges)
-
-
-def _has_put_time_statistics(files: pa.Table) -> bool:
-    """Return whether the log has the range of put times and the number of nulls for every file."""
-    is_complete = all(
-        statistic in files.column_names and not files[statistic].null_count
-        for statistic in (_MIN_PUT_TIME, _MAX_PUT_TIME, _NULL_PUT_TIMES)
-    )
-    # Without a time zone, a timestamp is not an instant.
-    return is_complete and bool(getattr(files[_MIN_PUT_TIME].type, "tz", None))
 
 
 def _epoch_micros(timestamps: pa.ChunkedArray) -> list[int]:
@@ -276,10 +266,9 @@ def outermost_times(lake: Lake, table: str) -> list[TimeRanges]:
     # If the statistics do not bound the times on both sides, all files have to be read.
     if not (times and times.hull.since and times.hull.until):
         return [ALWAYS]
-    _, end = times.ranges[-1]
     around_first_put = TimeRanges.of([(times.start, times.start + SECOND)])
     # `_file_times` has added a second to the latest time in the statistics.
-    around_last_put = TimeRanges.of([(end - 2 * SECOND, end)])
+    around_last_put = TimeRanges.of([(times.end - 2 * SECOND, times.end)])
     return [around_first_put, around_last_put]
 
 
@@ -299,8 +288,20 @@ def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
     if times != ALWAYS:
         return times
     # The counts, the backlogs and the gates each ask about the same commits.
-    question = ("appended times", old, now)
-    return lake.once_per_version(table, question, lambda: _appended_times(lake, table, old, now))
+    question = (_APPENDED, old, now)
+    try:
+        return lake.once_per_version(
+            table, question, lambda: _appended_times(lake, table, old, now)
+        )
+    except (PySparkException, Py4JJavaError):  # The old version may be gone.
+        return ALWAYS
+
+
+def note_append(lake: Lake, table: str, old: Version, new: Version, times: pa.ChunkedArray) -> None:
+    """Note the put times of our own append, so that Spark need not search for them."""
+    first, last = _epoch_micros(pa.array(pc.min_max(times).values()))
+    period = TimeRanges.of([(first, last + 1)]).rounded(SECOND)
+    lake.once_per_version(table, (_APPENDED, old, new), lambda: period)
 
 
 def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeRanges:
@@ -308,48 +309,42 @@ def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeR
 
     It is for tables whose files cannot be read directly, and compares the two versions by query.
     """
-    try:
-        commits = commits_after(lake, table, old.number, now.number)
-        # Counting rows explains only appends. After any other change, all times are out of date.
-        if commits is None or any(map(_is_other_than_append, commits)):
-            return ALWAYS
-        rows_per_append = [commit.new_rows for commit in commits if commit.changes_rows]
-        is_lookup_table = c.PUT_TIME not in TABLES[table].names
-        if is_lookup_table or not rows_per_append:
-            return NEVER
-
-        before = lake.frame_as_of(table, old.number)
-        after = lake.frame_as_of(table, now.number)
-        return _locate_appended_rows(lake, before, after, rows_per_append)
-    except (PySparkException, Py4JJavaError):  # The old version may be gone.
+    commits = commits_after(lake, table, old.number, now.number)
+    changes = [commit for commit in commits or () if commit.changes_rows]
+    # Counting rows explains only appends. After any other change, all times are out of date.
+    if commits is None or not all(commit.is_append for commit in changes):
         return ALWAYS
-
-
-def _is_other_than_append(commit: Commit) -> bool:
-    return commit.changes_rows and not commit.is_append
-
-
-def _locate_appended_rows(
-    lake: Lake, before: DataFrame, after: DataFrame, rows_per_append: Sequence[int | None]
-) -> TimeRanges:
-    """Return the put times of the rows that some appends added; ALWAYS if they cannot be found.
-
-    `before` and `after` are the table's versions around the appends. A period is accepted only if
-    the rows that it has gained account for all appended rows.
-    """
-    if None in rows_per_append:  # A commit does not say how many rows it added.
-        appended_rows = after.count() - before.count()
-    else:
-        appended_rows = sum(filter(None, rows_per_append))
-
+    is_lookup_table = c.PUT_TIME not in TABLES[table].names
+    if is_lookup_table or not changes:
+        return NEVER
+    before = lake.frame_as_of(table, old.number)
+    after = lake.frame_as_of(table, now.number)
+    counts = [commit.new_rows for commit in changes]
+    appended_rows = after.count() - before.count() if None in counts else sum(filter(None, counts))
     # Each append is usually one routing run, so the rows are first counted in the latest runs'
     # times. If some are missing there, another writer has appended older ones.
-    likely_times = _times_of_last_runs(lake, len(rows_per_append))
-    for times in (likely_times, ALWAYS):
-        growth = _growth(before.where(times.condition), after.where(times.condition))
-        if growth.rows == appended_rows:
-            return growth.times
+    for times in (_times_of_last_runs(lake, len(changes)), ALWAYS):
+        gained_rows, period = _growth(before.where(times.condition), after.where(times.condition))
+        if gained_rows == appended_rows:
+            return period
     return ALWAYS
+
+
+def _growth(before: DataFrame, after: DataFrame) -> tuple[int, TimeRanges]:
+    """Return the number of rows that a table has gained, and their period to the second."""
+    time = F.coalesce(F.unix_micros(c.PUT_TIME), F.lit(FIRST))  # A null time counts as FIRST.
+    second = (time - F.pmod(time, F.lit(SECOND))).alias("second")
+    # New rows count +1 and old rows -1, so an unchanged second sums to 0.
+    new_rows = after.select(second, F.lit(1).alias("rows"))
+    old_rows = before.select(second, F.lit(-1))
+    gains = new_rows.union(old_rows).groupBy("second").agg(F.sum("rows").alias("rows"))
+    changed_seconds = gains.where(F.col("rows") != 0)
+    totals = changed_seconds.agg(F.sum("rows"), F.min("second"), F.max("second"))
+    with tuned_for(after.sparkSession, ONE_JOB_ROWS):  # Only one row per second is shuffled.
+        gained_rows, first_second, last_second = totals.collect()[0]
+    if not gained_rows:
+        return 0, NEVER
+    return gained_rows, TimeRanges.of([(first_second, last_second + SECOND)])
 
 
 def _times_of_last_runs(lake: Lake, count: int) -> TimeRanges:
@@ -361,28 +356,3 @@ def _times_of_last_runs(lake: Lake, count: int) -> TimeRanges:
         return ALWAYS
     earliest = to_epoch_micros(min(last_starts))
     return TimeRanges.of([(earliest, END)]).rounded(DAY)
-
-
-class _Growth(NamedTuple):
-    """The number of rows that a table has gained, and their period to the second."""
-
-    rows: int
-    times: TimeRanges
-
-
-def _growth(before: DataFrame, after: DataFrame) -> _Growth:
-    """Compare the number of rows in each second of put time between two versions of a table."""
-    time = F.coalesce(F.unix_micros(c.PUT_TIME), F.lit(FIRST))  # A null time counts as FIRST.
-    second = (time - F.pmod(time, F.lit(SECOND))).alias("second")
-
-    # New rows count +1 and old rows -1, so an unchanged second sums to 0.
-    new_rows = after.select(second, F.lit(1).alias("rows"))
-    old_rows = before.select(second, F.lit(-1))
-    gains = new_rows.union(old_rows).groupBy("second").agg(F.sum("rows").alias("rows"))
-    changed_seconds = gains.where(F.col("rows") != 0)
-    totals = changed_seconds.agg(F.sum("rows"), F.min("second"), F.max("second"))
-    with tuned_for(after.sparkSession, ONE_JOB_ROWS):  # Only one row per second is shuffled.
-        gained_rows, first_second, last_second = totals.collect()[0]
-    if not gained_rows:
-        return _Growth(0, NEVER)
-    return _Growth(gained_rows, TimeRanges.of([(first_second, last_second + SECOND)]))

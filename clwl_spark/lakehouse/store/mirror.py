@@ -14,7 +14,6 @@ import json
 import shutil
 import tempfile
 import threading
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -39,6 +38,7 @@ from clwl_spark.lakehouse.store.protocol import (
     unknown_features,
 )
 from clwl_spark.lakehouse.store.spark_tables import BUILT_IN_CATALOG, TableNames
+from clwl_spark.snapshots.table_source import Values
 from clwl_spark.spark.conf import serverless_folder, setting
 from clwl_spark.spark.files import HadoopPath, escape_glob, hadoop_path
 from clwl_spark.spark.frames import frame_from_rows
@@ -154,7 +154,7 @@ class Mirror:
             return None
         return self._log.folder
 
-    def files(self, column: str = "", values: Sequence[str] | Sequence[int] = ()) -> pa.Table:
+    def files(self, column: str = "", values: Values = ()) -> pa.Table:
         """Return the files that can have one of the values in a column; all without a column."""
         return files_with_values(add_actions(self.delta), column, values)
 
@@ -172,15 +172,10 @@ class Mirror:
         except _FAULTS:
             return None
 
-        self._limit_cache()
-        return pa.concat_tables(parts).combine_chunks() if parts else declared.empty_table()
-
-    def _limit_cache(self) -> None:
-        """Empty the cache of files once it is large, to limit the driver's memory."""
         cached_files = list(self._rows_by_file.values())  # Other threads may add to the dict.
-        cached_row_count = sum(map(len, cached_files))
-        if cached_row_count > 2 * _MAX_ROWS:
-            self._rows_by_file.clear()
+        if sum(map(len, cached_files)) > 2 * _MAX_ROWS:
+            self._rows_by_file.clear()  # This limits the driver's memory.
+        return pa.concat_tables(parts).combine_chunks() if parts else declared.empty_table()
 
     def _read_file(self, name: str, schema: pa.Schema) -> pa.Table:
         """Return the rows of one Parquet file, which is only fetched the first time."""
@@ -263,19 +258,15 @@ class _TableFolder:
             mirror = Mirror.read(log, log.first_version)
         if mirror is self._mirror:  # This version has already been checked.
             return mirror
-        return _require_plain(mirror)
-
-
-def _require_plain(mirror: Mirror) -> Mirror:
-    """Return the mirror, or raise if the table's rows are not simply those of its Parquet files.
-
-    The error makes the caller leave the table to Spark.
-    """
-    # Writer features count too: with some, a coordinator has commits that the log still lacks.
-    delta = mirror.delta
-    if unknown_features(delta) or delta.metadata().partition_columns or has_absolute_paths(delta):
-        raise DeltaError("the table's files cannot be read as they are")
-    return mirror
+        # Writer features count too: with some, a coordinator has commits that the log still lacks.
+        delta = mirror.delta
+        if (
+            unknown_features(delta)
+            or delta.metadata().partition_columns
+            or has_absolute_paths(delta)
+        ):
+            raise DeltaError("the table's files cannot be read as they are")
+        return mirror
 
 
 _FOLDERS: Final[WeakKeyDictionary[SparkSession, dict[str, _TableFolder]]] = WeakKeyDictionary()
@@ -300,12 +291,9 @@ def open_mirror(lake: TableNames, table: str) -> Mirror | None:
         return None
     try:
         location = _location(lake, table)
-        if not location:
-            return None
-        folder = _table_folder(spark, location)
+        return _table_folder(spark, location).newest() if location else None
     except _FAULTS:
         return None
-    return folder.newest()
 
 
 def _table_folder(spark: SparkSession, location: str) -> _TableFolder:

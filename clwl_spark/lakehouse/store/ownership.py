@@ -9,7 +9,9 @@ from collections.abc import Collection, Iterable
 from typing import Final, Protocol
 from weakref import WeakKeyDictionary
 
+from deltalake import Field
 from pyspark.sql import SparkSession
+from pyspark.sql.types import StructField
 
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.store.backends import SparkBackend
@@ -57,10 +59,8 @@ class ForeignTableError(UsageError):
 
 def require_own(lake: _Lake, tables: Iterable[Table]) -> None:
     """Raise `ForeignTableError` if one of these tables exists, and is not the lake's."""
-    if not lake.is_stored:
-        return
     for table in tables:
-        if lake.is_in_ledger(table.name):
+        if not lake.is_stored or lake.is_in_ledger(table.name):
             continue
         if lake.uses_delta_rs:
             _check_table(lake, table)
@@ -126,30 +126,26 @@ def _possibly_present(lake: _Lake) -> list[Table]:
 
 def _check_table(lake: _Lake, table: Table) -> bool:
     """Raise unless a table is the lake's; return whether it exists."""
-    comments = _column_comments(lake, table.name)
-    if comments is None:
+    fields = _stored_columns(lake, table.name)
+    if fields is None:
         return False
+    comments = {field.name.lower(): field.metadata.get("comment") for field in fields}
     name = lake.name_of(table.name)
-    required = [column.name for column in table.columns if not column.optional]
-    missing = [column for column in required if column not in comments]
-    if missing:
-        raise ForeignTableError(lake, name, f"it has no column {missing[0]}")
+    for column in table.columns:
+        if not column.optional and column.name not in comments:
+            raise ForeignTableError(lake, name, f"it has no column {column.name}")
     has_our_comments = any(comments.get(column.name) == column.comment for column in table.columns)
     if table.by_anyone and not has_our_comments and not lake.exists(OUTCOMES.name):
         raise ForeignTableError(lake, name, "another program created it")
     return True
 
 
-def _column_comments(lake: _Lake, table: str) -> dict[str, str | None] | None:
-    """Return a stored table's comments by lower-case column name; None if it cannot be opened."""
+def _stored_columns(lake: _Lake, table: str) -> Iterable[Field | StructField] | None:
+    """Return the columns of a stored table; None if it cannot be opened."""
     delta = lake.backend.open_log(table)
     if delta is not None:
-        return {
-            field.name.lower(): field.metadata.get("comment") for field in delta.schema().fields
-        }
+        return delta.schema().fields
     if lake.is_embedded or lake.backend.is_known_absent(table):
         return None
     frame = load_if_exists(lake, table)
-    if frame is None:
-        return None
-    return {field.name.lower(): field.metadata.get("comment") for field in frame.schema}
+    return None if frame is None else frame.schema.fields

@@ -1,7 +1,4 @@
-"""The rows of a period of put times, as a condition for each backend.
-
-A sender's `put_seq` numbers its puts in order.
-"""
+"""The rows of a period of put times, as a condition for each backend."""
 
 import json
 from collections.abc import Callable, Sequence

@@ -45,15 +45,7 @@ Look = Callable[[str], tuple[object, ...] | None]
 
 INT96_AS_MICROS: Final = ParquetReadOptions(coerce_int96_timestamp_unit="us")
 """Spark writes timestamps as INT96, whose range does not fit Arrow's nanoseconds."""
-_SKIPPED_BY: Final = (
-    "snapshot_id",
-    "batch_id",
-    "load_id",
-    "run_id",
-    "qmgr",
-    "put_seq",
-    "put_time",
-)
+_SKIPPED_BY: Final = ("snapshot_id", "load_id", "run_id", "batch_id", "qmgr", "put_seq", "put_time")
 """The columns that differ from commit to commit, so that a filter on them can skip files."""
 
 NO_TRANSACTION: Final = -1
@@ -226,13 +218,9 @@ def cached_per_version(function: Callable[[DeltaTable], Fact]) -> Callable[[Delt
         lock = vars(table).setdefault("_clwl_lock", threading.RLock())
         with lock:
             version = table.version()
-            if function in results:
-                cached_version, result = results[function]
-                if cached_version == version:
-                    return result
-            result = function(table)
-            results[function] = (version, result)
-            return result
+            if function not in results or results[function][0] != version:
+                results[function] = (version, function(table))
+            return results[function][1]
 
     return cached
 
@@ -261,19 +249,14 @@ def files_reaching(
         statistic = f"min.{column}"
         # Only a timestamp with a time zone can be compared with `end`.
         if statistic in files.column_names and getattr(files[statistic].type, "tz", None):
-            files = files.filter(_may_start_before(files[statistic], end))
+            earliest = files[statistic].cast(pa.timestamp("us", "UTC")).cast(pa.int64())
+            # Statistics have less precision than the rows, so allow a margin.
+            files = files.filter(pc.less(earliest, end + SECOND).fill_null(True))
     for column, least in at_least.items():
         statistic = f"max.{column}"
         if statistic in files.column_names:
             files = files.filter(_may_reach(files[statistic], least))
     return files
-
-
-def _may_start_before(earliest: pa.ChunkedArray, end: int) -> pa.ChunkedArray:
-    """Return a mask of the files whose minimum timestamp is unknown, or may be before `end`."""
-    micros = earliest.cast(pa.timestamp("us", "UTC")).cast(pa.int64())
-    # Statistics have less precision than the rows, so allow a margin.
-    return pc.less(micros, end + SECOND).fill_null(True)
 
 
 def files_with_values(
@@ -357,20 +340,13 @@ def arrow_dataset(table: DeltaTable) -> FileSystemDataset:
 
     names = files["name"].to_pylist()
     conditions = _file_conditions(files, partition_fields)
-    sizes = _sizes_for_arrow(table, files)
+    # Without a file's size, Arrow would ask an object store for it on each read.
+    sizes = files["size_bytes"].to_pylist() if is_store(table.table_uri) else [None] * len(files)
     fragments = [
         parquet.make_fragment(name, file_system, condition, file_size=size)
         for name, condition, size in zip(names, conditions, sizes, strict=True)
     ]
     return FileSystemDataset(fragments, schema, parquet, file_system)
-
-
-def _sizes_for_arrow(table: DeltaTable, files: pa.Table) -> list[int | None]:
-    """Return each file's logged size in an object store, and None for each local file."""
-    if not is_store(table.table_uri):
-        return [None] * len(files)
-    # Without a file's size, Arrow would ask the store for it on each read.
-    return list(files["size_bytes"].to_pylist())
 
 
 def _file_conditions(files: pa.Table, partition_fields: Sequence[pa.Field]) -> list[pc.Expression]:
@@ -406,14 +382,15 @@ def _file_system(table: DeltaTable) -> FileSystem:
 
 def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Expression]]:
     """Yield the position of each file with statistics and no nulls in a column, and its bounds."""
-    if not _has_usable_bounds(files, column):
+    if not {f"min.{column}", f"max.{column}", f"null_count.{column}"} <= set(files.column_names):
         return
-
     least = files[f"min.{column}"]
     greatest = files[f"max.{column}"]
     null_counts = files[f"null_count.{column}"].to_pylist()
     if pa.types.is_timestamp(least.type):  # Statistics truncate timestamps.
         greatest = pc.add(greatest, pa.scalar(SECOND, pa.duration("us")))
+    elif not (pa.types.is_integer(least.type) or pa.types.is_string(least.type)):
+        return
 
     cell = pc.field(column)
     statistics = zip(least, greatest, null_counts, strict=True)
@@ -421,17 +398,6 @@ def _bounds_of_files(files: pa.Table, column: str) -> Iterator[tuple[int, pc.Exp
         # Arrow trusts the bounds to hold for every row, and a null is within none.
         if low.is_valid and high.is_valid and null_count == 0:
             yield position, (cell >= low) & (cell <= high)
-
-
-def _has_usable_bounds(files: pa.Table, column: str) -> bool:
-    """Return whether the log has a column's statistics, as timestamps, integers or strings."""
-    statistics = {f"min.{column}", f"max.{column}", f"null_count.{column}"}
-    if not statistics.issubset(files.column_names):
-        return False
-    kind = files[f"min.{column}"].type
-    return bool(
-        pa.types.is_timestamp(kind) or pa.types.is_integer(kind) or pa.types.is_string(kind)
-    )
 
 
 def _partition_condition(
@@ -442,10 +408,7 @@ def _partition_condition(
     for field in partition_fields:
         cell = pc.field(field.name)
         value = file[f"partition.{field.name}"]
-        if value is None:
-            condition &= cell.is_null()
-        else:
-            condition &= cell == pa.scalar(value, field.type)
+        condition &= cell.is_null() if value is None else cell == pa.scalar(value, field.type)
     return condition
 
 
@@ -453,13 +416,11 @@ def _partition_condition(
 def cached_rows(table: DeltaTable) -> pa.Table | None:
     """Return all rows of a small Delta table in Arrow, cached per version; None if it is large."""
     files = add_actions(table)
-    if files.num_rows > SMALL_FILES:
-        return None
 
     row_counts = files["num_records"].to_pylist()
     total_bytes = sum(files["size_bytes"].to_pylist())
     has_few_rows = None not in row_counts and sum(row_counts) <= SMALL_ROWS
-    if not has_few_rows or total_bytes > SMALL_BYTES:
+    if files.num_rows > SMALL_FILES or not has_few_rows or total_bytes > SMALL_BYTES:
         return None
     return arrow_dataset(table).to_table().combine_chunks()
 
@@ -516,8 +477,3 @@ def newest_transaction(folder: str, table: DeltaTable, application: str) -> int:
         logged = logged_transactions(folder, application)
         newest = next((version for _, version in logged), None)
     return NO_TRANSACTION if newest is None else int(newest)
-
-
-def has_transaction(folder: str, table: DeltaTable, application: str, version: int) -> bool:
-    """Return whether a Delta table has recorded a txnAppId at this txnVersion or a later one."""
-    return newest_transaction(folder, table, application) >= version

@@ -41,6 +41,7 @@ from clwl_spark.lakehouse.store.protocol import (
 from clwl_spark.lakehouse.store.spark_tables import require_permanent_catalog
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.settings import SERVERLESS, Settings
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import limit_to_serverless
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.filesystem.access import spark_settings
@@ -267,7 +268,10 @@ def _survey_tables(
     ledger = Ledger.in_folder(settings.lake)
     names = _folders(settings, ledger, asked)
     folders = _folders(settings, ledger, TABLES)
-    unmarked_times = _times_not_covered_by_marks(ledger, folders, asked)
+    marks = {COUNT_MARKS.name, GATE_MARKS.name}.intersection(asked)
+    unmarked_times = NEVER if marks else ALWAYS
+    for name in marks:
+        unmarked_times |= newest_mark_in(ledger.rows(name)).outdated_in_folders(folders.__getitem__)
 
     def survey_one(name: str) -> _TableSurvey:
         # Marks do not limit what is read of the observed routes.
@@ -283,23 +287,6 @@ def _survey_tables(
     total_rows = sum(survey.rows for survey in surveys)
     first_reason = next((survey.reason for survey in surveys if survey.reason), "")
     return _TableSurvey(total_rows, first_reason)
-
-
-def _times_not_covered_by_marks(
-    ledger: Ledger, folders: Mapping[str, str], tables: Sequence[str]
-) -> TimeRanges:
-    """Return the put times for which a command that uses these `tables` must read traffic.
-
-    If `tables` has marks, stored results serve for the times that those cover, and only the other
-    times are returned. Without marks, the result is ALWAYS.
-    """
-    mark_tables = [name for name in tables if name in (COUNT_MARKS.name, GATE_MARKS.name)]
-    if not mark_tables:
-        return ALWAYS
-    times = NEVER
-    for name in mark_tables:
-        times |= newest_mark_in(ledger.rows(name)).outdated_in_folders(folders.__getitem__)
-    return times
 
 
 def _survey_table(name: str, folder: str, times: TimeRanges) -> _TableSurvey:
@@ -333,16 +320,9 @@ def _count_rows_to_read(name: str, folder: str, table: DeltaTable, times: TimeRa
     # The embedded engine loads a partitioned table whole, whatever the period.
     if not is_filtered or partitions_among(table, TABLES[name].names):
         return all_rows
-    row_counts = _row_counts_of_files(table, times)
-    return all_rows if None in row_counts else sum(row_counts)
-
-
-def _row_counts_of_files(table: DeltaTable, times: TimeRanges) -> list[Any]:
-    """Return the row count of each file that may have puts at these times; None if not logged."""
-    count_by_file = {}  # A file that reaches into several ranges counts once.
+    count_by_file: dict[str, Any] = {}  # A file that reaches into several ranges counts once.
     for span in times.spans():
-        start, end = file_bounds(span)
-        files = files_reaching(table, start, end)
-        for file in files.select(["name", "num_records"]).to_pylist():
-            count_by_file[file["name"]] = file["num_records"]
-    return list(count_by_file.values())
+        files = files_reaching(table, *file_bounds(span))
+        count_by_file.update(column_tuples(files, "name", "num_records"))
+    row_counts = count_by_file.values()
+    return all_rows if None in row_counts else sum(row_counts)

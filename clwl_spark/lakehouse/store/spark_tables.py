@@ -1,13 +1,12 @@
 """Read and write Delta tables with Spark, in folders and in catalogs.
 
-In a MERGE, `t` is the table and `s` is the source of the new rows. A transaction is the ID of an
-idempotent write: Delta's txnAppId and txnVersion. `writing_through` applies a write to the rows
-that the driver keeps of a small table too (`table_copies`), so that Spark need not read them again.
+In a MERGE, `t` is the table and `s` is the source of the new rows. `writing_through` applies a
+write to the driver's copy of a small table too, so that Spark need not read it again.
 """
 
 import os
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from typing import Final, Protocol, TypeVar
@@ -45,35 +44,26 @@ class TableNames(Protocol):
     """The part of a `Lake` that locates its tables; see there for each member."""
 
     @property
-    def spark(self) -> SparkSession:
-        """The Spark session that reads and writes the lake's tables."""
+    def spark(self) -> SparkSession: ...
 
     @property
-    def in_catalog(self) -> bool:
-        """Whether the lake is a `catalog.schema`."""
+    def in_catalog(self) -> bool: ...
 
     @property
-    def is_stored(self) -> bool:
-        """Whether its tables are Delta tables, and not only in memory."""
+    def is_stored(self) -> bool: ...
 
     @property
-    def root(self) -> str:
-        """The lake's folder, or its `catalog.schema`."""
+    def root(self) -> str: ...
 
-    def name_of(self, table: str) -> str:
-        """Return the name under which the lake stores a table."""
+    def name_of(self, table: str) -> str: ...
 
-    def path(self, table: str) -> str:
-        """Return the folder or URI of one of the lake's Delta tables."""
+    def path(self, table: str) -> str: ...
 
-    def sql_name(self, table: str) -> str:
-        """Return the table's quoted name in SQL."""
+    def sql_name(self, table: str) -> str: ...
 
-    def is_small(self, table: str) -> bool:
-        """Return whether a table has few and small files."""
+    def is_small(self, table: str) -> bool: ...
 
-    def version(self, table: str) -> int:
-        """Return the table's newest version."""
+    def version(self, table: str) -> int: ...
 
 
 def name_in_catalog(schema: str, table: str) -> str:
@@ -87,19 +77,13 @@ def name_of_folder(folder: str) -> str:
     return f"delta.`{quoted}`"
 
 
-_MISSING_TABLE_ERRORS: Final = (
-    "PATH_NOT_FOUND",
-    "DELTA_TABLE_NOT_FOUND",
-    "DELTA_PATH_DOES_NOT_EXIST",
-    "TABLE_OR_VIEW_NOT_FOUND",
-    "DELTA_MISSING_DELTA_TABLE",
-    "SCHEMA_NOT_FOUND",
-    "DELTA_SCHEMA_NOT_SET",
+_MISSING_TABLE: Final = re.compile(
+    "PATH_NOT_FOUND|DELTA_TABLE_NOT_FOUND|DELTA_PATH_DOES_NOT_EXIST|TABLE_OR_VIEW_NOT_FOUND|"
+    "DELTA_MISSING_DELTA_TABLE|SCHEMA_NOT_FOUND|DELTA_SCHEMA_NOT_SET"
 )
 
 
 def load_table(lake: TableNames, table: str) -> DataFrame:
-    """Return a table's rows from Spark's own Delta reader."""
     if lake.in_catalog:
         return lake.spark.read.table(lake.sql_name(table))
     return lake.spark.read.format("delta").load(lake.path(table))
@@ -112,8 +96,7 @@ def load_if_exists(lake: TableNames, table: str) -> DataFrame | None:
         # With Spark Connect, this is the call that finds out whether the table exists.
         column_names = frame.columns
     except AnalysisException as error:
-        condition = str(error_condition(error))
-        if any(error_name in condition for error_name in _MISSING_TABLE_ERRORS):
+        if _MISSING_TABLE.search(str(error_condition(error))):
             return None
         raise
     return frame if column_names else None
@@ -219,17 +202,21 @@ def replace_frame(
             _retry_after_conflicts(writer.options(**options).save, lake.path(table.name))
 
 
-def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
-    """Upsert a DataFrame into a Delta table by its primary key, with Spark's MERGE."""
-    same_key = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
+def merge_by_spark(lake: TableNames, table: Table, frame: DataFrame, clauses: str) -> None:
+    """Run a MERGE of a frame into a table. `clauses` has its condition and its actions."""
     name = lake.sql_name(table.name)
-    updating_copy = writing_through(lake.spark, name, frame, partial(after_merge, table.keys))
-    with _merging(lake, table, frame), updating_copy, named_frame(frame) as source:
-        _retry_after_conflicts(
-            frame.sparkSession.sql,
-            f"MERGE INTO {name} t USING {source} s ON {same_key} "
-            "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *",
-        )
+    with _writing(frame, partial(lake.is_small, table.name)), named_frame(frame) as source:
+        statement = f"MERGE INTO {name} t USING {source} s ON {clauses}"
+        _retry_after_conflicts(frame.sparkSession.sql, statement)
+
+
+def merge_frame(lake: TableNames, table: Table, frame: DataFrame) -> None:
+    """Upsert a DataFrame into a Delta table by its primary key."""
+    same_key = " AND ".join(f"t.`{key}` <=> s.`{key}`" for key in table.keys)
+    actions = "WHEN MATCHED THEN UPDATE SET * WHEN NOT MATCHED THEN INSERT *"
+    name = lake.sql_name(table.name)
+    with writing_through(lake.spark, name, frame, partial(after_merge, table.keys)):
+        merge_by_spark(lake, table, frame, f"{same_key} {actions}")
 
 
 def change_frame(
@@ -243,54 +230,16 @@ def change_frame(
     assignments = ", ".join(f"t.`{name}` = s.`{name}`" for name in table.names)
     columns = ", ".join(f"`{name}`" for name in table.names)
     values = ", ".join(f"s.`{name}`" for name in table.names)
-    with _merging(lake, table, frame), named_frame(frame) as source:
-        _retry_after_conflicts(
-            frame.sparkSession.sql,
-            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s "  # noqa: S608 (our names)
-            f"ON {same_key} AND {condition} WHEN MATCHED AND s.`{gone}` THEN DELETE "
-            f"WHEN MATCHED THEN UPDATE SET {assignments} "
-            f"WHEN NOT MATCHED AND NOT s.`{gone}` THEN INSERT ({columns}) VALUES ({values})",
-        )
-
-
-def update_frame(
-    lake: TableNames, table: Table, frame: DataFrame, on: str, values: Mapping[str, str]
-) -> None:
-    """Update the table's rows that match a row of the frame by the SQL condition `on`.
-
-    `values` maps each column to update to the SQL of its new value.
-    """
-    assignments = ", ".join(f"t.{name} = {value}" for name, value in values.items())
-    with _merging(lake, table, frame), named_frame(frame) as source:
-        _retry_after_conflicts(
-            frame.sparkSession.sql,
-            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
-            f"WHEN MATCHED THEN UPDATE SET {assignments}",
-        )
-
-
-def delete_frame(lake: TableNames, table: Table, frame: DataFrame, on: str) -> None:
-    """Delete the table's rows that match a row of the frame by the SQL condition `on`."""
-    with _merging(lake, table, frame), named_frame(frame) as source:
-        _retry_after_conflicts(
-            frame.sparkSession.sql,
-            f"MERGE INTO {lake.sql_name(table.name)} t USING {source} s ON {on} "
-            "WHEN MATCHED THEN DELETE",
-        )
+    clauses = (
+        f"{same_key} AND {condition} WHEN MATCHED AND s.`{gone}` THEN DELETE "  # noqa: S608
+        f"WHEN MATCHED THEN UPDATE SET {assignments} "
+        f"WHEN NOT MATCHED AND NOT s.`{gone}` THEN INSERT ({columns}) VALUES ({values})"
+    )
+    merge_by_spark(lake, table, frame, clauses)
 
 
 def delete_by_spark(lake: TableNames, table: Table, condition: str) -> None:
-    """Delete the rows that meet a Spark SQL condition."""
     statement = f"DELETE FROM {lake.sql_name(table.name)} WHERE {condition}"  # noqa: S608
-    with write_settings(lake.spark):
-        _retry_after_conflicts(lake.spark.sql, statement)
-
-
-def clear_by_spark(lake: TableNames, table: Table, columns: Sequence[str], condition: str) -> None:
-    """Set columns to null in the rows that meet a Spark SQL condition."""
-    name = lake.sql_name(table.name)
-    nulls = ", ".join(f"`{column}` = NULL" for column in columns)
-    statement = f"UPDATE {name} SET {nulls} WHERE {condition}"  # noqa: S608
     with write_settings(lake.spark):
         _retry_after_conflicts(lake.spark.sql, statement)
 
@@ -315,11 +264,6 @@ def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
     return with_settings(
         spark, {**TIMESTAMPS_AS_MICROS, **_NO_SESSION_TRANSACTION, **small_log_settings(spark)}
     )
-
-
-def _merging(lake: TableNames, table: Table, frame: DataFrame) -> AbstractContextManager[None]:
-    """Temporarily apply the Spark settings for a MERGE, which also reads the table's rows."""
-    return _writing(frame, reads_few_rows=partial(lake.is_small, table.name))
 
 
 @contextmanager
@@ -386,7 +330,9 @@ def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
             f"sql.catalog.{catalog} in the [spark] section of the --config file, or run clwl in a "
             "Spark session that has the catalog"
         )
-    if catalog == BUILT_IN_CATALOG and not _has_metastore_and_warehouse(settings):
+    uses_hive = settings.get("spark.sql.catalogImplementation") == "hive"
+    is_permanent = uses_hive and _WAREHOUSE in settings and settings.keys() & _METASTORES
+    if catalog == BUILT_IN_CATALOG and not is_permanent:
         raise UsageError(
             f"the catalog {BUILT_IN_CATALOG} has no metastore, so its tables would be lost when "
             "the Spark session ends. Run clwl in a session that has a permanent catalog, or "
@@ -397,22 +343,13 @@ def require_permanent_catalog(schema: str, settings: Mapping[str, str]) -> None:
         )
 
 
-def _has_metastore_and_warehouse(settings: Mapping[str, str]) -> bool:
-    uses_hive = settings.get("spark.sql.catalogImplementation") == "hive"
-    has_metastore = any(name in settings for name in _METASTORES)
-    return uses_hive and has_metastore and _WAREHOUSE in settings
-
-
 def require_schema(spark: SparkSession, schema: str, *, makes: bool) -> None:
     """Ensure that a catalog schema exists: create it if `makes`, else raise if it is missing."""
     try:
         if spark.catalog.databaseExists(schema):
             return
-    except PySparkException as error:
-        raise MissingSchemaError(schema, _error_summary(error)) from error
-    if not makes:
-        raise MissingSchemaError(schema)
-    try:
+        if not makes:
+            raise MissingSchemaError(schema)
         spark.sql(create_schema_statement(schema))
     except (PySparkException, Py4JJavaError) as error:
         raise MissingSchemaError(schema, _error_summary(error)) from error
@@ -434,24 +371,25 @@ def create_schema_statement(schema: str) -> str:
     return f"CREATE SCHEMA IF NOT EXISTS {quoted_name}"
 
 
-_WITHOUT_DELTA_ERRORS: Final = ("EXTERNAL_METADATA_UNSUPPORTED", "DELTA_CONFIGURE_SPARK_SESSION")
+_WITHOUT_DELTA: Final = re.compile("EXTERNAL_METADATA_UNSUPPORTED|DELTA_CONFIGURE_SPARK_SESSION")
 
 
 @contextmanager
-def explaining_ddl_errors(schema: str, table: str, name: str) -> Iterator[None]:
-    """If a catalog rejects creating or changing a table, say who can do it, and with which SQL.
-
-    `name` is the stored name of `table`. `clwl ddl` does not know the names in an upgraded
-    lake.
-    """
+def explaining_ddl_errors(lake: TableNames, table: str) -> Iterator[None]:
+    """If a catalog rejects creating or changing a table, say who can do it, and with which SQL."""
     try:
         yield
     except (PySparkException, Py4JJavaError) as error:
+        if not lake.in_catalog:
+            raise
+        schema = lake.root
+        name = lake.name_of(table)
         # Without Delta's catalog, Spark's own one gets the statement, and rejects its columns.
-        if any(condition in str(error) for condition in _WITHOUT_DELTA_ERRORS):
+        if _WITHOUT_DELTA.search(str(error)):
             raise LakeStateError(
                 f"table {schema}.{name} cannot be created or changed: {CONFIGURE_DELTA}"
             ) from error
+        # `clwl ddl` does not know the names in an upgraded lake.
         renamed = f" for table {table}, with the name {name}" if name in INTERNAL else ""
         raise LakeStateError(
             f"table {schema}.{name} cannot be created or changed ({_error_summary(error)}). "

@@ -7,15 +7,17 @@ most one such successor, so a root's snapshots form a line.
 A snapshot that is stored as changes is called a *patch*.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
+from operator import attrgetter
+from typing import Any, Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.tables import Table
@@ -48,14 +50,6 @@ class StoredChange:
     place: int
 
 
-class _RowChange(NamedTuple):
-    """A row as the snapshot at `place` changed it. Of a deleted row, only the key is known."""
-
-    place: int
-    row: dict[str, Any]
-    is_deleted: bool
-
-
 def timeline_patches(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, StoredChange]:
     """Map each snapshot stored as changes to the full snapshot it builds on, and its distance."""
     successor_of = {
@@ -75,6 +69,14 @@ def timeline_patches(snapshots: Iterable[Mapping[str, Any]]) -> dict[str, Stored
             snapshot_id = successor_of.get(snapshot_id)
             place += 1
     return patches
+
+
+def patches_leading_to(
+    selected: Sequence[StoredChange], all_patches: Iterable[StoredChange]
+) -> list[StoredChange]:
+    """Return the selected patches, and the earlier ones of their roots, which they build on."""
+    last_places = {patch.root: patch.place for patch in sorted(selected, key=attrgetter("place"))}
+    return [patch for patch in all_patches if patch.place <= last_places.get(patch.root, 0)]
 
 
 def with_patches(
@@ -121,40 +123,19 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
     Grain: one row per (root, key, change): the table's columns without snapshot_id, `_ROOT`,
     `_FIRST`, `_END` and `_GONE`.
     """
+    patches = {patch.snapshot_id: patch for patch in line}
+    own_changes = changes.filter(pc.field(c.TABLE) == table.name)
+    cells = column_tuples(own_changes, c.SNAPSHOT_ID, ROW_KEY, ROW_VALUES)
+    newest_first = sorted(cells, key=lambda change: patches[change[0]].place, reverse=True)
+    # A change holds from its own place until the next change of that row.
+    next_changes: dict[tuple[str, str], int] = {}
     rows = []
-    for (root, _), history in _changes_by_row(table, changes, line).items():
-        rows += _with_validity(root, history)
-
+    for snapshot_id, row_key, values in newest_first:
+        patch = patches[snapshot_id]
+        end = next_changes.get((patch.root, row_key), _NEVER)
+        next_changes[patch.root, row_key] = patch.place
+        # The key and the values are stored as JSON. The values are null if the row was deleted.
+        validity = {_ROOT: patch.root, _FIRST: patch.place, _END: end, _GONE: values is None}
+        rows.append(parse_changed_row(table, row_key, values) | validity)
     table_fields = table.arrow([name for name in table.names if name != c.SNAPSHOT_ID])
     return pa.Table.from_pylist(rows, pa.schema([*table_fields, *_VALIDITY_FIELDS]))
-
-
-def _with_validity(root: str, history: Iterable[_RowChange]) -> list[dict[str, Any]]:
-    """Return a row for each change of one table row, with the range of patches in which it holds.
-
-    A change holds from its own place until the next change of that row.
-    """
-    in_order = sorted(history, key=lambda change: change.place)
-    ends = [change.place for change in in_order[1:]] + [_NEVER]
-    return [
-        change.row | {_ROOT: root, _FIRST: change.place, _END: end, _GONE: change.is_deleted}
-        for change, end in zip(in_order, ends, strict=True)
-    ]
-
-
-def _changes_by_row(
-    table: Table, changes: pa.Table, line: Iterable[StoredChange]
-) -> dict[tuple[str, str], list[_RowChange]]:
-    """Group the changes that the snapshots of `line` make to a table by (root, row key)."""
-    patches = {patch.snapshot_id: patch for patch in line}
-    changes_by_row: dict[tuple[str, str], list[_RowChange]] = defaultdict(list)
-    columns = [changes[name].to_pylist() for name in (c.SNAPSHOT_ID, c.TABLE, ROW_KEY, ROW_VALUES)]
-    for snapshot_id, table_name, row_key, values in zip(*columns, strict=True):
-        if table_name != table.name or snapshot_id not in patches:
-            continue
-        patch = patches[snapshot_id]
-        # The key and the values are stored as JSON. The values are null if the row was deleted.
-        row = parse_changed_row(table, row_key, values)
-        change = _RowChange(patch.place, row, is_deleted=values is None)
-        changes_by_row[patch.root, row_key].append(change)
-    return changes_by_row

@@ -1,8 +1,8 @@
 """Keep what Spark has read of a Delta table, until the table has another commit.
 
 Spark needs a job to replay each version of a log, and another to read the rows. A command reads
-dozens of small tables hundreds of times. So the answers to its queries are kept with the version
-that they are about, and our own writes are applied to the kept rows.
+the ledger and the topology hundreds of times. So the answers to its queries are kept with the
+version that they are about, and our own writes are applied to the kept rows.
 
 Each use first asks the catalog for the table's newest version, so another writer's commit is seen
 at once. This serves the tables that `mirror` cannot read.
@@ -140,22 +140,15 @@ class TableCopy:
         """
         # A serverless session forbids this, but it has no such cache either. Without the profile,
         # only the error shows that the session is one.
-        if serverless_folder(spark):
-            return
-        with suppress(PySparkException, Py4JJavaError):
-            spark.catalog.refreshTable(self.name)
+        if not serverless_folder(spark):
+            with suppress(PySparkException, Py4JJavaError):
+                spark.catalog.refreshTable(self.name)
 
 
 _COPIES: Final[WeakKeyDictionary[SparkSession, dict[str, TableCopy]]] = WeakKeyDictionary()
-"""By session, because sessions can have different rights, and then by table name."""
+"""By session, because sessions can have different rights, and then by table name.
 
-
-def _copies_of(spark: SparkSession) -> dict[str, TableCopy]:
-    """Return a session's copies by table name.
-
-    A clone of a session shares those of the original.
-    """
-    return _COPIES.setdefault(origin_of(spark), {})
+A clone of a session shares the copies of the original."""
 
 
 def is_small_size(files: int, size: int) -> bool:
@@ -187,7 +180,7 @@ def current_copy(spark: SparkSession, name: str) -> TableCopy | None:
 
     The result is None for a missing table, a view, or a table of which only rows are shared.
     """
-    copies = _copies_of(spark)
+    copies = _COPIES.setdefault(origin_of(spark), {})
     known = copies.get(name)
     # The JVM answers fastest. Spark Connect and serverless sessions need SQL statements.
     version = _version_in_jvm(spark, name) or _version_by_sql(spark, name, known)
@@ -198,8 +191,7 @@ def current_copy(spark: SparkSession, name: str) -> TableCopy | None:
         return known
     if len(copies) >= _MAX_TABLES:
         copies.clear()
-    copy = TableCopy(name, version)
-    copies[name] = copy
+    copy = copies[name] = TableCopy(name, version)
     return copy
 
 
@@ -265,7 +257,6 @@ def _proves_unchanged(detail: _Detail, copy: TableCopy) -> bool:
 
 
 def table_detail(spark: SparkSession, name: str) -> Row:
-    """Return the row of DESCRIBE DETAIL."""
     with interpreting(spark):
         return spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]  # to select from it takes a job
 
@@ -329,20 +320,6 @@ def _read_history(spark: SparkSession, name: str, limit: int) -> list[Row]:
 # Applying our own writes.
 
 
-@dataclass(frozen=True, slots=True)
-class _PendingWrite:
-    """A table's copy and its rows just before a write, and the rows to be written."""
-
-    old_copy: TableCopy
-    old_rows: pa.Table
-    written_rows: pa.Table
-
-    @property
-    def next_version(self) -> int:
-        """The version that the write gets if no other commit comes first."""
-        return self.old_copy.version.number + 1
-
-
 @contextmanager
 def writing_through(
     spark: SparkSession,
@@ -363,61 +340,33 @@ def writing_through(
         may_be_skipped: the write has a transaction, so Delta may skip it. The next version
             would then be another writer's.
     """
-    write = _pending_write(spark, name, frame, may_be_skipped=may_be_skipped)
-    if write is None:
+    written_rows = rows_at_hand(frame)
+    old_copy = _COPIES.get(origin_of(spark), {}).get(name)
+    # This is taken now, because another thread could read the rows after our commit.
+    old_rows = old_copy and old_copy.known_rows
+    # If Delta may skip the write, only the setting _LAST_COMMIT shows that the next commit is ours.
+    can_detect_commit = not may_be_skipped or allows_setting(spark, _LAST_COMMIT)
+    # Delta need not commit a write without rows.
+    if old_copy is None or old_rows is None or not written_rows or not can_detect_commit:
         yield
         return
-
+    next_version = old_copy.version.number + 1
     # The copy may be of a table that has been replaced since.
-    was_copy_current = current_copy(spark, name) is write.old_copy
+    is_ours = current_copy(spark, name) is old_copy
     if may_be_skipped:
-        # The session's setting _LAST_COMMIT shows whether it has committed. All threads share that
-        # setting, so such writes take turns.
-        with _TRANSACTIONS:
+        with _TRANSACTIONS:  # All threads share the setting, so such writes take turns.
             spark.conf.unset(_LAST_COMMIT)
             yield
-            has_committed = setting(spark, _LAST_COMMIT, "") == str(write.next_version)
+            is_ours &= setting(spark, _LAST_COMMIT, "") == str(next_version)
     else:
         yield
-        has_committed = True
-
-    if was_copy_current and has_committed:
-        _fill_next_copy(spark, name, write, remaining)
-
-
-def _pending_write(
-    spark: SparkSession, name: str, frame: DataFrame, *, may_be_skipped: bool
-) -> _PendingWrite | None:
-    """Collect what is needed to apply a write to a table's copy; None if it cannot be applied."""
-    written_rows = rows_at_hand(frame)
-    old_copy = _copies_of(spark).get(name)
-    # This is taken now, because another thread could read the rows after our commit.
-    old_rows = None if old_copy is None else old_copy.known_rows
-    # If Delta may skip the write, only the session's setting _LAST_COMMIT shows that the next
-    # commit is ours. Some sessions do not allow that setting.
-    can_detect_commit = not may_be_skipped or allows_setting(spark, _LAST_COMMIT)
-
-    if old_copy is None or old_rows is None or written_rows is None:
-        return None
-    # Delta need not commit a write without rows.
-    if not written_rows.num_rows or not can_detect_commit:
-        return None
-    return _PendingWrite(old_copy, old_rows, written_rows)
-
-
-def _fill_next_copy(
-    spark: SparkSession, name: str, write: _PendingWrite, remaining: Remaining
-) -> None:
-    """Keep the table's rows as they are after our own write, so that Spark need not read them.
-
-    Nothing is kept if another commit came too, because its rows are not known.
-    """
-    rows = _rows_after(write.old_rows, write.written_rows, remaining)
+    rows = _rows_after(old_rows, written_rows, remaining) if is_ours else None
     if rows is None:
         return
+    # Nothing is kept if another commit came too, because its rows are not known.
     new_copy = current_copy(spark, name)
-    expected = (write.old_copy.version.table_id, write.next_version)
-    if new_copy is not None and (new_copy.version.table_id, new_copy.version.number) == expected:
+    expected = (old_copy.version.table_id, next_version)
+    if new_copy and (new_copy.version.table_id, new_copy.version.number) == expected:
         new_copy.remember(_ROWS, lambda: rows)
 
 
@@ -427,7 +376,6 @@ def _rows_after(old: pa.Table, written: pa.Table, remaining: Remaining) -> pa.Ta
         new = written.select(old.column_names).cast(old.schema)
     except (pa.ArrowException, KeyError, ValueError):
         return None
-    # `remaining` returns the old rows that the write leaves, or None if that is unknown.
     kept = remaining(old, new)
     if kept is None:
         return None

@@ -1,9 +1,4 @@
-"""Compact and vacuum one table of a lake, with delta-rs where possible and otherwise with Spark.
-
-A `Permission` says which steps may run now. A `Retention` has how long files and commits must stay
-(`files` and `log`), and how long Delta itself would keep them (`delta_files` and `delta_log`).
-`keep` is the value of --keep.
-"""
+"""Compact and vacuum one table of a lake, with delta-rs where possible and otherwise with Spark."""
 
 import math
 from collections.abc import Iterator
@@ -26,6 +21,7 @@ from clwl_spark.lakehouse.store.maintenance import (
 )
 from clwl_spark.lakehouse.store.retention import FILE_RETENTION, Retention, effective_retention
 from clwl_spark.lakehouse.store.spark_tables import write_settings
+from clwl_spark.lakehouse.store.table_copies import table_detail
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.filesystem.files import as_store_error
 from clwl_spark.spark.filesystem.locations import is_store
@@ -76,8 +72,7 @@ def _explaining_damage(lake: Lake, folder: str) -> Iterator[None]:
     try:
         yield
     except (DeltaError, OSError) as error:
-        storage_error = as_store_error(folder, error) if is_store(folder) else None
-        if storage_error:
+        if is_store(folder) and (storage_error := as_store_error(folder, error)):
             raise storage_error from None
         if isinstance(error, OSError):  # The file system failed, which is no sign of damage.
             raise
@@ -101,7 +96,7 @@ def maintain_by_spark(
     except PySparkException as error:
         if _MANAGED_BY_CATALOG not in str(error):
             raise
-    file_count = _count_files(lake, lake.sql_name(table))
+    file_count = table_detail(lake.spark, lake.sql_name(table)).numFiles
     note = "skipped: its catalog does not allow clients to maintain it"
     return TableUpkeep(table, files_before=file_count, files_after=file_count, note=note)
 
@@ -111,13 +106,17 @@ def _optimize_and_vacuum(
 ) -> TableUpkeep:
     """Run OPTIMIZE and VACUUM as far as they are allowed, and report what they did."""
     name = lake.sql_name(table)
-    files_before = _count_files(lake, name)
+    files_before = table_detail(lake.spark, name).numFiles
     retention = effective_retention(lake.properties(table), keep)
     permission = _within_retention(lake, name, permission, retention)
 
     files_after: int | None = files_before
-    if permission.compact:
-        files_after = None if dry_run else _optimize(lake, name)
+    if permission.compact and dry_run:
+        files_after = None
+    elif permission.compact:
+        with write_settings(lake.spark):
+            lake.spark.sql(f"OPTIMIZE {name}").collect()
+        files_after = table_detail(lake.spark, name).numFiles
     files_deleted = 0
     if permission.vacuum:
         files_deleted = _vacuum(lake, name, retention, files_before, dry_run=dry_run)
@@ -148,7 +147,6 @@ def _vacuum(lake: Lake, name: str, retention: Retention, file_count: int, *, dry
         hours = math.ceil(retention.files / timedelta(hours=1))
         statement += f" RETAIN {hours} HOURS"
 
-    # Newer versions of Delta ignore RETAIN without these settings.
     with with_settings(lake.spark, _OBEY_RETAIN | task_settings):
         # Only a dry run lists the files.
         unneeded_count = lake.spark.sql(f"{statement} DRY RUN").where(_IS_FILE).count()
@@ -183,16 +181,3 @@ def _cleanup_deletes_needed_commits(lake: Lake, name: str, retention: Retention)
     commits = lake.spark.sql(f"DESCRIBE HISTORY {name}").select("timestamp").collect()
     oldest_commit: datetime = min(commit["timestamp"].astimezone(UTC) for commit in commits)
     return oldest_commit <= datetime.now(UTC) - retention.delta_log
-
-
-def _optimize(lake: Lake, name: str) -> int:
-    """Run OPTIMIZE, and return the number of data files afterwards."""
-    with write_settings(lake.spark):
-        lake.spark.sql(f"OPTIMIZE {name}").collect()
-    return _count_files(lake, name)
-
-
-def _count_files(lake: Lake, name: str) -> int:
-    """Return a Delta table's number of data files, from DESCRIBE DETAIL."""
-    detail = lake.spark.sql(f"DESCRIBE DETAIL {name}").collect()[0]
-    return int(detail["numFiles"])

@@ -7,6 +7,7 @@ an open start and an open end.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import chain
 from typing import Final
 
 import pyarrow as pa
@@ -60,9 +61,8 @@ class TimeRanges:
         return self.of([*self.ranges, *other.ranges])
 
     def __invert__(self) -> "TimeRanges":
-        gap_starts = [FIRST] + [end for _, end in self.ranges]
-        gap_ends = [start for start, _ in self.ranges] + [END]
-        return self.of(zip(gap_starts, gap_ends, strict=True))
+        bounds = [FIRST, *chain.from_iterable(self.ranges), END]
+        return self.of(zip(bounds[::2], bounds[1::2], strict=True))
 
     def __and__(self, other: "TimeRanges") -> "TimeRanges":
         return ~(~self | ~other)
@@ -82,12 +82,9 @@ class TimeRanges:
 
     def rounded(self, unit: int) -> "TimeRanges":
         """Widen the ranges to multiples of `unit`, and join the closest until few are left."""
-        widened = self.of(
-            (_round_down(start, unit), _round_up(end, unit)) for start, end in self.ranges
-        )
+        widened = self.of((start - start % unit, end + -end % unit) for start, end in self.ranges)
         # Only the longest gaps are kept, which joins the ranges on both sides of each other gap.
-        gaps = ~widened
-        longest_first = sorted(gaps.ranges, key=_length, reverse=True)
+        longest_first = sorted((~widened).ranges, key=lambda gap: gap[1] - gap[0], reverse=True)
         # A gap lies before the first range, and one after each range.
         kept_gaps = self.of(longest_first[: _MAX_RANGES + 1])
         return ~kept_gaps
@@ -138,19 +135,6 @@ class TimeRanges:
             else:
                 in_any_range |= before_end & (time >= start)
         return in_any_range
-
-
-def _round_down(time: int, unit: int) -> int:
-    return time - time % unit
-
-
-def _round_up(time: int, unit: int) -> int:
-    return _round_down(time + unit - 1, unit)
-
-
-def _length(time_range: tuple[int, int]) -> int:
-    start, end = time_range
-    return end - start
 
 
 def _range_sql(start: int, end: int) -> str:

@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from clwl_spark.rows import without_empty, without_keys
 from clwl_spark.spark.filesystem.locations import split_store_uri, store_kind
 
 _REGIONS: Final = ("AWS_REGION", "AWS_DEFAULT_REGION")
@@ -124,7 +125,7 @@ def _address_options(storage: Storage, kind: str) -> dict[str, str]:
     }
     if endpoint.startswith("http:") and kind in _ALLOW_HTTP:
         given[_ALLOW_HTTP[kind]] = "true"
-    return {name: value for name, value in given.items() if value}
+    return without_empty(given)
 
 
 def _first_variable(names: tuple[str, ...]) -> str:
@@ -142,9 +143,7 @@ def object_store(root: str) -> Any:  # noqa: ANN401  (obstore's stores have no c
 
     kind, storage = store_kind(root), current_storage()
     given: dict[str, Any] = {
-        "config": {
-            x: y for x, y in _address_options(storage, kind).items() if x != _ALLOW_HTTP.get(kind)
-        },
+        "config": without_keys(_address_options(storage, kind), _ALLOW_HTTP.values()),
         "client_options": {
             "timeout": timedelta(seconds=storage.timeout_seconds),
             "allow_http": storage.endpoint_of(kind).startswith("http:"),
@@ -179,7 +178,7 @@ def arrow_store(root: str) -> Any:  # noqa: ANN401  (Arrow's file systems are no
     storage = current_storage()
     given = {"region": storage.s3_region, "endpoint_override": storage.endpoint_of("s3")}
     buckets = fs.S3FileSystem(
-        **{name: value for name, value in given.items() if value},
+        **without_empty(given),
         request_timeout=storage.timeout_seconds,
         connect_timeout=storage.timeout_seconds,
         retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=storage.retries + 1),

@@ -85,7 +85,6 @@ def file_size(file: str) -> int:
 
 
 def read_text(file: str) -> str:
-    """Read a small UTF-8 file."""
     if not is_store(file):
         return Path(file).read_text(encoding="utf-8")
     store, path = _store_and_path(file)
@@ -109,14 +108,20 @@ class FileEntry:
 
     @property
     def name(self) -> str:
-        """The file's name without its folder."""
         return base_name(self.place)
 
 
 def list_files(folder: str) -> list[FileEntry]:
     """List the files in a folder, sorted by name; none if the folder is missing."""
     if not is_store(folder):
-        return [*_list_local_files(Path(folder))]
+        entries = []
+        for file in sorted(Path(folder).iterdir()) if Path(folder).is_dir() else ():
+            with suppress(FileNotFoundError):  # Its writer has just given it another name.
+                status = file.stat()
+                if S_ISREG(status.st_mode):
+                    changed_at = datetime.fromtimestamp(status.st_mtime, UTC)
+                    entries.append(FileEntry(str(file), status.st_size, changed_at))
+        return entries
     store, path = _store_and_path(folder)
     with explaining_store_errors(folder):
         objects = _obstore().list_with_delimiter(store, f"{path}/")["objects"]
@@ -134,16 +139,6 @@ def list_folders(folder: str) -> list[str]:
     with explaining_store_errors(folder):
         prefixes = _obstore().list_with_delimiter(store, f"{path}/")["common_prefixes"]
     return sorted(join_path(folder, base_name(x)) for x in prefixes)
-
-
-def _list_local_files(folder: Path) -> Iterator[FileEntry]:
-    for file in sorted(folder.iterdir()) if folder.is_dir() else ():
-        try:
-            status = file.stat()
-        except FileNotFoundError:  # its writer has just given it another name
-            continue
-        if S_ISREG(status.st_mode):
-            yield FileEntry(str(file), status.st_size, datetime.fromtimestamp(status.st_mtime, UTC))
 
 
 def delete_file(file: str) -> None:
@@ -219,7 +214,6 @@ def _put_new(file: str, data: bytes, retries: int) -> bool:
 
 
 def delete_folder(folder: str) -> None:
-    """Delete a folder with its contents, if it exists."""
     if not is_store(folder):
         shutil.rmtree(folder, ignore_errors=True)
         return

@@ -41,7 +41,6 @@ Location = Path | StorePath
 
 
 def is_uri(location: str) -> bool:
-    """Return whether a location is a URI, and not a local path."""
     return _URI.match(location) is not None
 
 
@@ -132,7 +131,6 @@ def normalize_store_uri(location: str) -> str:
 
 
 def base_name(location: str) -> str:
-    """Return the last part of a path or URI."""
     return PurePosixPath(location).name
 
 

@@ -51,8 +51,8 @@ def archive(cache: Path, java: JavaHome) -> Path | None:
 def _archive_stem(cache: Path, java: JavaHome) -> Path:
     """Return the class-data-sharing archive's base path, from a hash of the Java and JARs."""
     home = Path(pyspark.__file__).parent
-    stats = [(x.name, x.stat()) for x in sorted((home / "jars").glob("*.jar"))]
-    jars = [(name, is_.st_size, is_.st_mtime_ns) for name, is_ in stats]
+    files = sorted((home / "jars").glob("*.jar"))
+    jars = [(file.name, file.stat().st_size, file.stat().st_mtime_ns) for file in files]
     identity = (jars, java.version, str(java.executable), str(jars_folder(cache)), DELTA_JARS)
     folder = hashlib.sha256(str(home).encode()).hexdigest()[:16]
     return cache / "classes" / folder / hashlib.sha256(repr(identity).encode()).hexdigest()[:16]

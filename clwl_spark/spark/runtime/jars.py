@@ -13,6 +13,7 @@ import tempfile
 import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -41,7 +42,7 @@ def proxy_options(env: Mapping[str, str]) -> tuple[str, ...]:
             options += [f"-D{scheme}.proxyHost={address.hostname}", f"-D{scheme}.proxyPort={port}"]
     direct = _variable_in_any_case(env, "no_proxy")
     if options and direct:
-        hosts = (host.strip() for host in direct.split(","))
+        hosts = map(str.strip, direct.split(","))
         wild = (f"*{host}" if host.startswith(".") else host for host in hosts)
         options.append(f"-Dhttp.nonProxyHosts={'|'.join(wild)}")
     return tuple(options)
@@ -92,7 +93,6 @@ def _java_store(certificates: tuple[bytes, ...]) -> bytes:
 
 
 def _java_utf(word: str) -> bytes:
-    """Encode an ASCII string as Java's `writeUTF` does."""
     return struct.pack(">H", len(word)) + word.encode("ascii")
 
 
@@ -128,7 +128,6 @@ class Jar:
 
     @property
     def coordinates(self) -> str:
-        """The Maven coordinates: group, artifact and version."""
         return f"io.delta:{self.artifact}:{self.version}"
 
     def fault(self, file: Path) -> str:
@@ -311,22 +310,20 @@ def resolve(
 def _complaint(output: str) -> str:
     """Return the most informative line of the error output of a failed Maven download."""
     lines = [line.strip() for line in output.splitlines() if line.strip()]
-    for word in _ERROR_MARKERS:
-        for line in lines:
-            if word in line:
-                return line
+    for word, line in product(_ERROR_MARKERS, lines):
+        if word in line:
+            return line
     return lines[-1] if lines else "the resolver gave no output"
 
 
 def _keep_intact(downloads: Iterable[Path], folder: Path) -> str:
     """Move the intact JARs among `downloads` to `folder`; return what was wrong with the rest."""
     faults = []
-    for file in downloads:
-        for jar in DELTA_JARS:
-            if not file.name.endswith(jar.file_name):
-                continue
-            if fault := jar.fault(file):
-                faults.append(fault)
-            else:
-                file.replace(folder / jar.file_name)
+    for file, jar in product(downloads, DELTA_JARS):
+        if not file.name.endswith(jar.file_name):
+            continue
+        if fault := jar.fault(file):
+            faults.append(fault)
+        else:
+            file.replace(folder / jar.file_name)
     return "; ".join(faults)

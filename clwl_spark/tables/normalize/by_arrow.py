@@ -102,7 +102,6 @@ def normalize(given: Mapping[str, pa.Array]) -> dict[str, pa.Array]:
 
 
 def normalize_table(rows: pa.Table) -> pa.Table:
-    """Normalize a table that has some columns of messages."""
     return pa.table(normalize({x: rows[x].combine_chunks() for x in rows.column_names}))
 
 

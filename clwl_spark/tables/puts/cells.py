@@ -147,7 +147,10 @@ def convert_to_messages(
     # This trims names, unifies the spelling of options and splits JMS URIs into their names. It
     # also makes an MQPUT1 NOT_FIXED, and clears its open_id.
     columns = normalize(columns)
-    _reject_unroutable(columns, result)
+    for name in (c.OBJECT_NAME, c.OBJECT_QMGR, c.QMGR):
+        result.reject(invalid_values(name, columns), partial(_explain_invalid_name, name, columns))
+    for name in (c.QMGR, c.PUT_TIME, c.OBJECT_NAME):
+        result.reject(columns[name].is_null(), f"{name} is empty")
     result.rows = pa.table(columns, schema=_SCHEMA)
     return result
 
@@ -160,58 +163,29 @@ def convert_fields(
     result = ConvertedRows(_SCHEMA.empty_table(), usable=np.ones(rows.num_rows, dtype=np.bool_))
     columns = {column.name: pa.nulls(rows.num_rows, column.type) for column in _SCHEMA}
 
-    columns |= _convert_independent_columns(cells, result)
+    if OPERATION in cells:
+        columns[OPERATION] = _keep_puts(cells[OPERATION], result)
+    for name in MESSAGES.names:
+        if name in cells and name not in (*NAMES, c.PUT_TIME):  # Those depend on other columns.
+            columns[name] = _convert_and_check(name, cells[name], result)
     if is_handle_field(fields.get(c.OPEN_ID, "")):
-        columns[c.OPEN_ID] = _without_unusable_handles(columns[c.OPEN_ID])
+        handles = columns[c.OPEN_ID]
+        columns[c.OPEN_ID] = pc.if_else(pc.is_in(handles, _NO_HANDLE), None, handles)
     if c.PUT_TIME in cells:
         clock = clock or timestamp_reader(fields, options, lambda field: rows[field].chunks)
         columns[c.PUT_TIME] = _parse_put_times(
             cells[c.PUT_TIME], cells.get(PUT_DATE), clock, result
         )
 
-    texts = _name_texts(cells, fields, rows.num_rows)
-    columns |= _parse_destinations(texts, columns[c.OBJECT_TYPE], result)
-    qmgrs = _clean_names(texts[c.QMGR])
-    columns[c.QMGR] = qmgrs.fill_null(options.observer) if options.observer else qmgrs
-    return columns, result
-
-
-def _convert_independent_columns(
-    cells: Mapping[str, pa.Array], result: ConvertedRows
-) -> dict[str, pa.Array]:
-    """Convert the mapped columns, except the names and the put time, which depend on others."""
-    columns = {}
-    if OPERATION in cells:
-        columns[OPERATION] = _keep_puts(cells[OPERATION], result)
-    for name in MESSAGES.names:
-        if name in cells and name not in (*NAMES, c.PUT_TIME):
-            columns[name] = _convert_and_check(name, cells[name], result)
-    return columns
-
-
-def _without_unusable_handles(handles: pa.Array) -> pa.Array:
-    """Replace MQ's handles 0 and -1, which mean that no object is open, by null."""
-    return pc.if_else(pc.is_in(handles, _NO_HANDLE), None, handles)
-
-
-def _name_texts(
-    cells: Mapping[str, pa.Array], fields: Mapping[str, str], row_count: int
-) -> dict[str, pa.Array]:
-    """Return the names and the topic string as text. Those that the table lacks are null."""
-    nulls = pa.nulls(row_count, pa.string())
+    nulls = pa.nulls(rows.num_rows, pa.string())
     texts = {name: cells_as_text(cells.get(name, nulls)) for name in (*NAMES, TOPIC_STRING)}
     # A table that has only topics maps them to object_name, but they are still topic strings.
     if is_topic_field(fields.get(c.OBJECT_NAME, "")):
         texts[c.OBJECT_NAME], texts[TOPIC_STRING] = texts[TOPIC_STRING], texts[c.OBJECT_NAME]
-    return texts
-
-
-def _reject_unroutable(columns: Mapping[str, pa.Array], result: ConvertedRows) -> None:
-    """Reject the rows with an invalid name, and then those without a sender, time or object."""
-    for name in (c.OBJECT_NAME, c.OBJECT_QMGR, c.QMGR):
-        result.reject(invalid_values(name, columns), partial(_explain_invalid_name, name, columns))
-    for name in (c.QMGR, c.PUT_TIME, c.OBJECT_NAME):
-        result.reject(columns[name].is_null(), f"{name} is empty")
+    columns |= _parse_destinations(texts, columns[c.OBJECT_TYPE], result)
+    qmgrs = _clean_names(texts[c.QMGR])
+    columns[c.QMGR] = qmgrs.fill_null(options.observer) if options.observer else qmgrs
+    return columns, result
 
 
 def timestamp_reader(
@@ -241,7 +215,7 @@ def is_handle_field(name: str) -> bool:
 
     In such a field, 0 and -1 mean that no object is open, so they must not become an open_id.
     """
-    return any(word in name.lower() for word in ("hobj", "handle"))
+    return re.search("hobj|handle", name.lower()) is not None
 
 
 def _keep_puts(operations: pa.Array, result: ConvertedRows) -> pa.Array:

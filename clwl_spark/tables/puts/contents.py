@@ -84,10 +84,9 @@ class FieldContents:
                 self._require_no_rival(column, field, unused)
 
         # Names such as MQGET identify the column, whatever its header is.
-        if OPERATION not in {*chosen, *user_mapping}:
-            call_field = next(filter(self._starts_with_call, unused), "")
-            if call_field:
-                chosen[OPERATION] = call_field
+        is_open = OPERATION not in {*chosen, *user_mapping}
+        if is_open and (call_field := next(filter(self._starts_with_call, unused), "")):
+            chosen[OPERATION] = call_field
         return chosen
 
     def _require_no_rival(self, column: str, field: str, unused: list[str]) -> None:

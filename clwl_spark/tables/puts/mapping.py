@@ -224,17 +224,29 @@ def map_fields(
     Raises:
         UsageError: the user names a field that the file does not have.
     """
-    _require_mapped_fields(fields, user_mapping)
-    unmapped = _unmapped_fields(fields, user_mapping)
-    chosen = {
-        column: _best_field(column, candidates, fits)
-        for column, candidates in _candidates_by_column(unmapped, user_mapping).items()
-    }
+    for column, field in user_mapping.items():
+        if field and field not in fields:
+            hint = did_you_mean(field, fields) if are_field_names(fields) else "check its header"
+            raise UsageError(f"--map {column}={field}: the file has no field '{field}'; {hint}")
+    # Elasticsearch exports a text field twice.
+    taken = {*user_mapping.values(), *(f"{field}.keyword" for field in fields)}
+    unmapped = [field for field in fields if field not in taken]
+    candidates: dict[str, list[_Candidate]] = {}
+    for field in unmapped:
+        meaning = suggested_column(field)
+        if meaning and meaning.column not in user_mapping:
+            candidates.setdefault(meaning.column, []).append(_Candidate(field, meaning.match))
+    chosen = {column: _best_field(column, rivals, fits) for column, rivals in candidates.items()}
     chosen.update(user_mapping)
 
-    # Resolve the columns that depend on each other.
-    start_field = user_mapping.get(c.PUT_TIME) or _start_field(unmapped)
-    chosen = _settle_series(chosen, start_field)
+    # A table has series if it has fields for a start, a count and an interval. Otherwise a field
+    # such as "count" means something else.
+    starts = (field for field in unmapped if normalize_table_field(field) == _START)
+    start_field = user_mapping.get(c.PUT_TIME) or next(starts, "")
+    if start_field and chosen.get(COUNT) and chosen.get(INTERVAL):
+        chosen[c.PUT_TIME] = start_field
+    else:
+        chosen |= dict.fromkeys(SERIES, "")
     _settle_topic_and_date(chosen, user_mapping, fits)
     return {column: chosen[column] for column in COLUMNS if chosen.get(column)}
 
@@ -247,48 +259,6 @@ def are_field_names(fields: Sequence[str]) -> bool:
     """
     has_known_name = any(map(suggested_column, fields))
     return has_known_name and not any(map(_VALUE_LIKE.search, fields))
-
-
-def _require_mapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> None:
-    for column, field in user_mapping.items():
-        if field and field not in fields:
-            hint = did_you_mean(field, fields) if are_field_names(fields) else "check its header"
-            raise UsageError(f"--map {column}={field}: the file has no field '{field}'; {hint}")
-
-
-def _unmapped_fields(fields: Sequence[str], user_mapping: Mapping[str, str]) -> list[str]:
-    """Return the fields that the user has not mapped, and that are no copy of another field."""
-    # Elasticsearch exports a text field twice.
-    copies = {f"{field}.keyword" for field in fields}
-    return [field for field in fields if field not in user_mapping.values() and field not in copies]
-
-
-def _candidates_by_column(
-    fields: Sequence[str], user_mapping: Mapping[str, str]
-) -> dict[str, list[_Candidate]]:
-    """Group fields by the column that their names suggest, except for the user's columns."""
-    candidates: dict[str, list[_Candidate]] = {}
-    for field in fields:
-        meaning = suggested_column(field)
-        if meaning and meaning.column not in user_mapping:
-            candidates.setdefault(meaning.column, []).append(_Candidate(field, meaning.match))
-    return candidates
-
-
-def _start_field(fields: Iterable[str]) -> str:
-    """Return the field named "start", which has the first put time of a series; '' if none."""
-    return next((field for field in fields if normalize_table_field(field) == _START), "")
-
-
-def _settle_series(chosen: FieldMapping, start_field: str) -> FieldMapping:
-    """Return the mapping, with the columns of a series either completed or removed.
-
-    A table has series if it has fields for a start, a count and an interval. The start is then the
-    put time. Otherwise a field such as "count" means something else, and is unmapped.
-    """
-    if start_field and chosen.get(COUNT) and chosen.get(INTERVAL):
-        return chosen | {c.PUT_TIME: start_field}
-    return {column: field for column, field in chosen.items() if column not in SERIES}
 
 
 def _settle_topic_and_date(

@@ -82,31 +82,20 @@ def detect_date_order(dates: Sequence[str]) -> str:
     if all_have_dots and (not orders or "dmy" in orders):
         return "dmy"
     if not orders:
-        raise _mixed_orders_error(valid)
-    _require_same_dates(valid, orders)
+        example = _first_invalid(valid, "dmy")
+        other = _first_invalid(valid, "mdy")
+        problem = f"dates {example!r} and {other!r} do not have the same order of day and month"
+        advice = _suggest_time_formats(example, ("dmy", "mdy"))
+        raise DateOrderError(f"{problem}: {advice}", example)
+    for example in valid:
+        if len({_parse_numeric_date(example, order) for order in orders}) > 1:
+            advice = _suggest_time_formats(example, orders)
+            raise DateOrderError(f"date {example!r} is ambiguous: {advice}", example)
     return orders[0]
 
 
 def _is_date_in_some_order(text: str) -> bool:
     return any(_parse_numeric_date(text, order) for order in _ORDERS)
-
-
-def _mixed_orders_error(dates: Sequence[str]) -> DateOrderError:
-    """Return the error for dates of which some must be day first, and others month first."""
-    example = _first_invalid(dates, "dmy")
-    other = _first_invalid(dates, "mdy")
-    problem = f"dates {example!r} and {other!r} do not have the same order of day and month"
-    advice = _suggest_time_formats(example, ("dmy", "mdy"))
-    return DateOrderError(f"{problem}: {advice}", example)
-
-
-def _require_same_dates(dates: Sequence[str], orders: Sequence[str]) -> None:
-    """Raise unless all the `orders` read each date alike."""
-    for example in dates:
-        readings = {_parse_numeric_date(example, order) for order in orders}
-        if len(readings) > 1:
-            advice = _suggest_time_formats(example, orders)
-            raise DateOrderError(f"date {example!r} is ambiguous: {advice}", example)
 
 
 def _first_invalid(dates: Iterable[str], order: str) -> str:
@@ -435,17 +424,13 @@ class TimestampReader:
         groups = pc.extract_regex(pc.if_else(is_number, None, texts), _PARTS)
         parts = dict(zip((group.name for group in groups.type), groups.flatten(), strict=True))
         # The year can follow the time, as in Mon Sep 14 08:00:00 2026.
-        days = self._days_since_1970(pc.binary_join_element_wise(parts["date"], parts["year"], ""))
+        encoded = pc.binary_join_element_wise(parts["date"], parts["year"], "").dictionary_encode()
+        dates = [
+            parse_date(text, self._date_order_for(text)) for text in encoded.dictionary.to_pylist()
+        ]
+        days = pa.array(dates, pa.date32()).view(pa.int32()).cast(pa.int64()).take(encoded.indices)
         local = pc.add(pc.multiply(days, DAY), _time_of_day(parts))
         return self._to_utc_by_suffix(local, parts["zone"])
-
-    def _days_since_1970(self, texts: pa.Array) -> pa.Array:
-        """Convert date texts to days since 1970. Each distinct text is parsed only once."""
-        encoded = texts.dictionary_encode()
-        distinct = encoded.dictionary.to_pylist()
-        dates = [parse_date(text, self._date_order_for(text)) for text in distinct]
-        days = pa.array(dates, pa.date32()).view(pa.int32()).cast(pa.int64())
-        return days.take(encoded.indices)
 
     def _to_utc_by_suffix(self, local: pa.Array, suffixes: pa.Array) -> pa.Array:
         """Convert wall-clock microseconds to UTC, each in the zone that its suffix names."""
@@ -546,12 +531,6 @@ def _digits_to_int(digits: pa.Array) -> pa.Array:
     return pc.utf8_lpad(digits, 1, "0").cast(pa.int64())
 
 
-def _fraction_to_micros(fraction: pa.Array) -> pa.Array:
-    """Convert the digits after a second's decimal point to microseconds."""
-    six_digits = pc.utf8_slice_codeunits(pc.utf8_rpad(fraction, 6, "0"), 0, 6)
-    return _digits_to_int(six_digits)
-
-
 def _time_of_day(parts: dict[str, pa.Array]) -> pa.Array:
     """Convert parsed time fields to microseconds since midnight; null for an hour like 13 AM."""
     hour = _digits_to_int(parts["hour"])
@@ -565,7 +544,8 @@ def _time_of_day(parts: dict[str, pa.Array]) -> pa.Array:
     micros = pc.multiply(hour, HOUR)
     micros = pc.add(micros, pc.multiply(_digits_to_int(parts["minute"]), MINUTE))
     micros = pc.add(micros, pc.multiply(_digits_to_int(parts["second"]), SECOND))
-    return pc.add(micros, _fraction_to_micros(parts["fraction"]))
+    six_digits = pc.utf8_slice_codeunits(pc.utf8_rpad(parts["fraction"], 6, "0"), 0, 6)
+    return pc.add(micros, _digits_to_int(six_digits))
 
 
 def _parse_epoch(texts: pa.Array, *, is_certain: bool = False) -> pa.Array:

@@ -41,7 +41,6 @@ def cells_matching(texts: pa.Array, pattern: str) -> pa.Array:
 
 
 def is_bytes(arrow_type: pa.DataType) -> bool:
-    """Return whether a type is one of Arrow's binary types."""
     plain = (pa.binary(), pa.large_binary(), pa.binary_view())
     return bool(arrow_type in plain or pa.types.is_fixed_size_binary(arrow_type))
 
@@ -69,18 +68,12 @@ def cells_as_text(cells: pa.Array) -> pa.Array:
     is_time = pa.types.is_temporal(arrow_type) and not pa.types.is_interval(arrow_type)
     if pa.types.is_integer(arrow_type) or pa.types.is_boolean(arrow_type) or is_time:
         return cells.cast(pa.string())
-    return _stringify_cells(cells)
-
-
-def _stringify_cells(cells: pa.Array) -> pa.Array:
-    """Convert cells to text in Python, for types that Arrow cannot cast."""
     try:
         values = cells.to_pylist()
     except (OverflowError, ValueError):  # A nested timestamp that Python cannot represent.
         return pc.if_else(cells.is_valid(), str(cells.type), None)
-    return pa.array(
-        [None if value is None else _value_text(value) for value in values], pa.string()
-    )
+    texts = [None if value is None else _value_text(value) for value in values]
+    return pa.array(texts, pa.string())
 
 
 def _value_text(value: object) -> str:
@@ -153,7 +146,6 @@ def parse_integer(bits: int, text: str) -> int:
 
 
 def has_thousands(text: str) -> bool:
-    """Return whether a number seems to have thousands separators."""
     return bool(_THOUSANDS.fullmatch(text.strip(' ="')))
 
 

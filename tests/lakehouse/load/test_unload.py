@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pandas as pd
 import pytest
+from deltalake import DeltaTable
 from support.kills.writes import killed_copies
 from support.lakes.damaged_lakes import set_column
 
@@ -95,7 +96,7 @@ def test_a_cumulative_export_keeps_the_puts_of_the_earlier_one(lake, opened, wri
 @pytest.mark.slow
 def test_unloading_fails_if_an_earlier_release_did_not_mark_its_rows(lake, opened, write):
     opened.load(file := write("a", put(1)))
-    lake.clear("messages", "load_id", {"qmgr": ["A"]})
+    DeltaTable(lake.path("messages")).update({"load_id": "NULL"})
     set_column(lake, "loads", "transaction_id", None)
     with pytest.raises(LakeStateError, match="earlier release"):
         opened.unload(file)

@@ -173,20 +173,6 @@ def test_deleted_rows_are_gone(lakes):
     assert [row.run_id for row in ours.read("runs").collect()] == ["R2"]
 
 
-def check_clearing(lake):
-    rows = [
-        {"run_id": x, "status": y, "batch_id": 1} for x, y in (("R1", "DONE"), ("R2", "RUNNING"))
-    ]
-    lake.append("runs", arrow(lake, "runs", rows))
-    lake.clear("runs", "batch_id", {"run_id": ["R1", "R2"], "status": ["DONE"]})
-    found = {row.run_id: row.batch_id for row in lake.read("runs").collect()}
-    assert found == {"R1": None, "R2": 1}
-
-
-def test_a_column_is_cleared_in_the_rows_that_have_it_all(lakes):
-    check_clearing(lakes[0])
-
-
 @pytest.mark.parametrize(
     ("name", "row"),
     [

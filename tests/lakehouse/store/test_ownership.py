@@ -85,7 +85,6 @@ def test_a_producers_messages_belong_to_the_lake_that_routes_them(spark, tmp_pat
         lambda lake: lake.replace("queues", OWN_QUEUES, "qmgr", ["QM1"]),
         lambda lake: lake.merge("queues", OWN_QUEUES),
         lambda lake: lake.delete("queues", "qmgr", "QM1"),
-        lambda lake: lake.clear("queues", "queue", {"qmgr": ["QM1"]}),
         lambda lake: main(["maintain", f"--lake={lake.root}"]) == 2 and require_own(lake, [QUEUES]),
     ],
 )

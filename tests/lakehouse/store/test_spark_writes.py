@@ -95,11 +95,6 @@ def test_rows_are_deleted_by_a_condition(lake):
     assert stored(lake) == [ONE_B]
 
 
-def test_one_column_is_cleared_by_a_condition(lake):
-    writes.clear_by_spark(lake, HISTORY, ["dest_seq_factor"], "qmgr = 'QM2'")
-    assert stored(lake) == [ONE_A, ONE_B, ("QM2", "A", "TO.A", 1, None)]
-
-
 def test_the_callers_type_of_moments_comes_back_after_a_write_that_failed(spark):
     seen = []
 

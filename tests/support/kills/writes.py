@@ -29,7 +29,6 @@ _WRITERS = (
     "append",
     "append_if_new",
     "change",
-    "clear",
     "delete",
     "delete_instants",
     "delete_before",

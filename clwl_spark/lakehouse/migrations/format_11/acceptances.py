@@ -1,5 +1,7 @@
 """Store format 9's accepted causes under the names of --accept that cover them."""
 
+from itertools import product
+
 import pyarrow as pa
 
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
@@ -18,17 +20,13 @@ def name_causes(upgrade: Upgrade) -> None:
     names = [row["value"] for row in rows if row[c.KIND] in kinds_of_names]
 
     wanted: set[tuple[str, str, str | None]] = set()
-    for row in rows:
-        if row[c.KIND] == ToleranceKind.FIRST_CAUSE and row[c.QMGR]:
-            put = Put(row[c.QMGR], row[c.OBJECT_NAME])
-            for name in (name for name in names if names_put(name, put)):
-                wanted.add((ToleranceKind.FIRST_CAUSE.value, row["value"], name))
-                wanted.add((ToleranceKind.MATCHED.value, name, None))
+    for row, name in product(rows, names):
+        is_cause = row[c.KIND] == ToleranceKind.FIRST_CAUSE and row[c.QMGR]
+        if is_cause and names_put(name, Put(row[c.QMGR], row[c.OBJECT_NAME])):
+            wanted.add((ToleranceKind.FIRST_CAUSE.value, row["value"], name))
+            wanted.add((ToleranceKind.MATCHED.value, name, None))
 
     columns = (c.KIND, "value", c.OBJECT_NAME)
     stored = {tuple(row[name] for name in columns) for row in rows if not row[c.QMGR]}
     added = [dict(zip(columns, cells, strict=True)) for cells in sorted(wanted - stored, key=str)]
-    if added:
-        lake.append(
-            TOLERANCES.name, pa.Table.from_pylist(added, lake.arrow_schema(TOLERANCES.name))
-        )
+    lake.append(TOLERANCES.name, pa.Table.from_pylist(added, lake.arrow_schema(TOLERANCES.name)))

@@ -4,7 +4,6 @@ Its runs have no `memory_version`. It had only one checkpoint, so its micro-batc
 numbers of the lake's batches.
 """
 
-import pyarrow as pa
 from pyspark.errors import PySparkException
 from pyspark.sql import functions as F
 
@@ -12,7 +11,7 @@ from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.runs.progress import BATCH, newest_mark
 from clwl_spark.lakehouse.runs.run_record import UNKNOWN, IntakeMark
-from clwl_spark.lakehouse.runs.runs import DONE, RUNNING, newest_run
+from clwl_spark.lakehouse.runs.runs import DONE, RUNNING, newest_run, write_row
 from clwl_spark.lakehouse.runs.state import PAYLOAD, VERSION, state_rows
 from clwl_spark.lakehouse.store.delta_log import Offsets
 from clwl_spark.lakehouse.store.lake import Lake
@@ -20,7 +19,7 @@ from clwl_spark.routing.state import unpack_bucket_state
 from clwl_spark.spark.embedded import reads_stream_state
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.filesystem.locations import join_path
-from clwl_spark.tables import ROUTER_MEMORY, RUNS
+from clwl_spark.tables import ROUTER_MEMORY
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import error_condition
 
@@ -70,8 +69,7 @@ def copy_into_tables(upgrade: Upgrade) -> None:
             "memory_version": lake.version(ROUTER_MEMORY.name),
             "checkpoint": name,
         }
-    row = run | progress | {"messages_id": reached.table_id}
-    lake.merge(RUNS.name, pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name)))
+    write_row(lake, run | progress | {"messages_id": reached.table_id})
     upgrade.note("Copied the routing state from Spark's checkpoint into the lake.")
 
 

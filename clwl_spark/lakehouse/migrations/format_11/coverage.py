@@ -6,6 +6,5 @@ from clwl_spark.lakehouse.summary.stored import store_coverage
 
 
 def store_periods(upgrade: Upgrade) -> None:
-    """Store the periods and holes of the lake's sources."""
     # Until the next job, an empty view would look like a lake without holes.
     store_coverage(upgrade.lake, read_coverage(upgrade.context))

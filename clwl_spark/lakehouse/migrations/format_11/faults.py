@@ -20,6 +20,7 @@ from clwl_spark.mq.vocabulary import Via
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import full_repositories
 from clwl_spark.snapshots.losses import distinct
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import (
     CAPTURE_LOG,
     CAPTURES,
@@ -159,8 +160,7 @@ def record_forwarded_puts(upgrade: Upgrade) -> None:
     )
     time = F.unix_micros(c.PUT_TIME)
     repeats = puts.join(arrivals, arrivals.columns, "left_semi").groupBy(LOAD_ID)
-    loads = lake.in_memory(LOADS.name, names=[LOAD_ID, FILE]).to_pylist()
-    files = {load[LOAD_ID]: load[FILE] for load in loads}
+    files = dict(column_tuples(lake.in_memory(LOADS.name), LOAD_ID, FILE))
     for load_id, first, last in sorted(repeats.agg(F.min(time), F.max(time)).collect()):
         record_fault(
             upgrade,

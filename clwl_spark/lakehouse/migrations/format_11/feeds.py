@@ -16,5 +16,4 @@ def accept_gaps(upgrade: Upgrade) -> None:
         for feed, loads in feed_loads(lake).items()
         for start, end in undelivered_times(loads).ranges
     ]
-    if rows:
-        lake.merge(LOADS.name, pa.Table.from_pylist(rows, lake.arrow_schema(LOADS.name)))
+    lake.merge(LOADS.name, pa.Table.from_pylist(rows, lake.arrow_schema(LOADS.name)))

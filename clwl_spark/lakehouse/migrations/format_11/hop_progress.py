@@ -32,19 +32,19 @@ from clwl_spark.lakehouse.migrations.format_11.old_tables import (
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.restate.restate import preview
 from clwl_spark.lakehouse.runs.horizon import first_put_time, horizon
-from clwl_spark.lakehouse.runs.runs import DONE
-from clwl_spark.lakehouse.runs.staleness import record_change, recorded_changes
+from clwl_spark.lakehouse.runs.runs import DONE, finished_runs
+from clwl_spark.lakehouse.runs.staleness import first_midnight_from, record_change, recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.routing.state import is_damaged
 from clwl_spark.rows import Row
 from clwl_spark.spark.conf import broadcast
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, CUT_OFF, ENDS, HOP
 from clwl_spark.tables.runs import HOP_LIMIT, RESTATES, STALE_FROM, ChangeKind
-from clwl_spark.tables.timestamps import DAY, FIRST, LAST, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
 
 _MESSAGE: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
 _REASON: Final = "an earlier release left the later hops incomplete"
@@ -98,15 +98,8 @@ def followed_earlier(lake: Lake) -> EarlierHops:
 
 def _not_restated(lake: Lake, gaps: list[HopGap], after_batch: int) -> list[HopGap]:
     """Return the gaps that no restatement with hops has closed since a batch."""
-    for run in lake.in_memory(
-        RUNS.name, names=[BATCH_ID, c.STATUS, RESTATES, HOP_LIMIT]
-    ).to_pylist():
-        if (
-            run[BATCH_ID] > after_batch
-            and run[c.STATUS] == DONE
-            and run[RESTATES]
-            and run[HOP_LIMIT]
-        ):
+    for run in finished_runs(lake, RESTATES, HOP_LIMIT):
+        if run[BATCH_ID] > after_batch and run[RESTATES] and run[HOP_LIMIT]:
             start = Period.from_text(run[RESTATES]).start or FIRST
             # A restatement to more hops has started early enough for every gap with fewer.
             gaps = [gap for gap in gaps if gap.stored_hops >= run[HOP_LIMIT] and gap.since < start]
@@ -125,10 +118,10 @@ def record_gaps(upgrade: Upgrade) -> None:
         return
     starts = [gap.since for gap in earlier.unfinished if gap.stored_hops < earlier.limit]
     # A message that was rejected at a later hop has no row there. Such a hop can be routed now.
-    rejected = (
-        hop_lake.read_or_empty(REJECTED_MESSAGES.name) for hop_lake in later_hop_lakes(lake)
-    )
-    starts += map(first_put_time, rejected)
+    starts += [
+        first_put_time(hop_lake.read_or_empty(REJECTED_MESSAGES.name))
+        for hop_lake in later_hop_lakes(lake)
+    ]
     if min(starts, default=LAST) == LAST:
         return
 
@@ -150,7 +143,7 @@ def record_gaps(upgrade: Upgrade) -> None:
 def first_whole_day(lake: Lake) -> int:
     """Return the first midnight from which no message was deleted; FIRST if none was at all."""
     oldest = horizon(lake)
-    return FIRST if oldest is None else (to_epoch_micros(oldest) + DAY - 1) // DAY * DAY
+    return FIRST if oldest is None else first_midnight_from(to_epoch_micros(oldest))
 
 
 def _logged_progress(lake: Lake, log: Sequence[Row]) -> tuple[int, list[HopGap]]:
@@ -240,8 +233,8 @@ def _progress(lake: Lake, hops: DataFrame) -> tuple[int, int]:
     names = [c.RUN_ID, BATCH_ID, RESTATES, OUTCOMES.name]
     runs = lake.in_memory(RUNS.name, names=names).filter(pc.field(OUTCOMES.name) > 0)
     # Restated outcomes, and those that do not name their run, are checked by put time instead.
-    named = lake.read(OUTCOMES.name).select(c.RUN_ID).dropna().distinct().collect()
-    is_named = pc.field(c.RUN_ID).isin(pa.array([run_id for (run_id,) in named], pa.string()))
+    named = to_arrow(lake.read(OUTCOMES.name).select(c.RUN_ID).dropna().distinct())
+    is_named = pc.field(c.RUN_ID).isin(named[c.RUN_ID].combine_chunks())
     is_checked_by_time = pc.field(RESTATES).is_valid() | ~is_named
     batches_checked_by_time = runs.filter(is_checked_by_time)[BATCH_ID].to_pylist()
     messages = _count_followed(lake, hops, runs.filter(~is_checked_by_time))
@@ -265,12 +258,10 @@ def _last_batch_and_first_missing(messages: DataFrame, hops: DataFrame) -> tuple
     # batch counts as missing here, because the last batch accounts for the others.
     is_followed = F.coalesce("followed", F.lit(0)) >= F.col("routed")
     is_missing = ~is_followed & batch.isNull() & (time >= kept_from)
-    summary = messages.agg(F.max(F.when(is_followed, batch)), F.min(F.when(is_missing, time)))
-    ((last_followed, missing_from),) = summary.collect()
-    return (
-        -1 if last_followed is None else last_followed,
-        LAST if missing_from is None else missing_from,
-    )
+    last_followed = F.coalesce(F.max(F.when(is_followed, batch)), F.lit(-1))
+    first_missing = F.coalesce(F.min(F.when(is_missing, time)), F.lit(LAST))
+    ((batch_id, missing_from),) = messages.agg(last_followed, first_missing).collect()
+    return batch_id, missing_from
 
 
 def _count_followed(lake: Lake, hops: DataFrame, runs: pa.Table) -> DataFrame:

@@ -6,6 +6,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from operator import itemgetter
 from typing import Final
 
 from pyspark.sql import Column, DataFrame
@@ -15,6 +16,7 @@ from clwl_spark.lakehouse.counts.held import count_held
 from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, rewrite
 from clwl_spark.lakehouse.route.commit import write_endings
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -59,7 +61,7 @@ def complete_hops(upgrade: Upgrade) -> None:
     lake = upgrade.lake
     if not lake.exists(HOPS.name):
         return
-    periods = list(_periods(lake.read(HOPS.name).where(F.isnull(HAPPENS))))
+    periods = _periods(lake.read(HOPS.name).where(F.isnull(HAPPENS)))
     if not periods:
         return
     lake.create([HOP_ENDINGS])
@@ -105,14 +107,14 @@ def complete_held_messages(upgrade: Upgrade) -> None:
         return
     lake.create(HELD_TABLES)  # Format 7 lacks those for MQ's records.
     for table in (HELD_MESSAGES, RECORDED_RESULTS):
-        for times in list(_periods(lake.read(table.name).where(F.isnull(c.RUN_ID)))):
+        for times in _periods(lake.read(table.name).where(F.isnull(c.RUN_ID))):
             stored = lake.read_times(table.name, times)
             rows = stored.withColumn(_PUT, put_key()).join(_first_puts(lake, times), _PUT, "left")
             rows = _with_nulls_filled(rows, stored, {c.RUN_ID: F.col(_ITS_RUN)})
             _complete(lake, table, rows, times)
 
     # Counts without a run cannot be subtracted from `path_counts`, so their messages count twice.
-    for times in list(_periods(lake.read(HELD_COUNTS.name).where(F.isnull(c.RUN_ID)))):
+    for times in _periods(lake.read(HELD_COUNTS.name).where(F.isnull(c.RUN_ID))):
         counts = count_held(lake.read_times(HELD_MESSAGES.name, times), lake_zone(lake)).select(
             *HELD_COUNTS.names
         )
@@ -163,17 +165,9 @@ def _with_nulls_filled(rows: DataFrame, stored: DataFrame, filled: dict[str, Col
     )
 
 
-def _periods(rows: DataFrame) -> Iterator[TimeRanges]:
-    """Yield the days that have some rows, in groups that are small enough for one commit."""
-    day = bucket_start(F.col(c.PUT_TIME), DAY)
-    counts = rows.where(F.isnotnull(c.PUT_TIME)).groupBy(day).count().collect()
-    days: list[int] = []
-    total = 0
-    for start, count in sorted(counts):
-        if days and total + count > _ROWS_AT_ONCE:
-            yield TimeRanges.of([(days[0], days[-1] + DAY)])
-            days, total = [], 0
-        days.append(start)
-        total += count
-    if days:
-        yield TimeRanges.of([(days[0], days[-1] + DAY)])
+def _periods(rows: DataFrame) -> list[TimeRanges]:
+    """Return the days that have some rows, in groups that are small enough for one commit."""
+    day = bucket_start(F.col(c.PUT_TIME), DAY).alias("day")
+    counts = sorted(rows.where(F.isnotnull(c.PUT_TIME)).groupBy(day).count().collect())
+    groups = group_by_rows(counts, _ROWS_AT_ONCE, itemgetter("count"))
+    return [TimeRanges.of([(days[0]["day"], days[-1]["day"] + DAY)]) for days in groups]

@@ -117,8 +117,7 @@ def later_states(lake: Lake, log: Sequence[Row]) -> dict[_Key, bytes]:
 
 def _is_merged(state: bytes, qmgr: str) -> bool:
     """Return whether a state already includes the messages forwarded to its queue manager."""
-    nothing_forwarded = Forwarded()
-    return parse_state(state, qmgr).forwarded != nothing_forwarded
+    return parse_state(state, qmgr).forwarded != Forwarded()
 
 
 def _unmerged_receivers(first_hop: Mapping[str, bytes], later: Mapping[_Key, bytes]) -> list[str]:
@@ -142,7 +141,9 @@ def _merge_saved_states(
     Returns:
         The newest merged state of each. It is not saved here, because it becomes the current one.
     """
-    valid_until = _start_of_killed_restatement(lake, log)
+    # A killed restatement may have replaced only some of the states from its start on.
+    killed = [oldest_put(batch) for batch in lacking_batches(lake, log) if batch[REPLACES]]
+    valid_until = min(killed, default=LAST)
     last_arrivals = cache(partial(_last_arrivals, lake))  # A query that is rarely needed.
 
     newest = {}
@@ -154,25 +155,13 @@ def _merge_saved_states(
             by_hop = _states_by_hop(qmgr, saved, current, valid_until, last_arrivals)
             states = list(_merge_days(qmgr, by_hop))
             if states:
-                rows += _saved_rows(qmgr, states)
+                rows += [
+                    _saved_row(qmgr, state, following) for state, following in pairwise(states)
+                ]
                 newest[qmgr] = states[-1]
         table = table_from_tuples(rows, lake.arrow_schema(SAVED_STATES.name))
         lake.replace(SAVED_STATES.name, table, c.QMGR, group)
     return newest
-
-
-def _start_of_killed_restatement(lake: Lake, log: Sequence[Row]) -> int:
-    """Return the put time from which a killed restatement may have replaced only some states.
-
-    It is LAST if none was killed. A batch with REPLACES is a restatement.
-    """
-    starts = [oldest_put(batch) for batch in lacking_batches(lake, log) if batch[REPLACES]]
-    return min(starts, default=LAST)
-
-
-def _saved_rows(qmgr: str, states: Sequence[bytes]) -> list[tuple[object, ...]]:
-    """Return the rows of `saved_states` for all of a queue manager's states but the newest."""
-    return [_saved_row(qmgr, state, following) for state, following in pairwise(states)]
 
 
 def _states_by_hop(
@@ -190,12 +179,11 @@ def _states_by_hop(
     `last_arrivals` is called only to date a state that has no time.
     """
     by_hop = {}
-    hops = [hop for hop, owner in current if owner == qmgr]
-    for hop in hops:
-        if hop == 1:
-            by_hop[hop] = _chain_of_states(saved[hop, qmgr], current[hop, qmgr], LAST)
-        else:
-            states = _chain_of_states(saved[hop, qmgr], current[hop, qmgr], valid_until)
+    for (hop, owner), state in current.items():
+        if owner == qmgr and hop == 1:
+            by_hop[hop] = _chain_of_states(saved[hop, qmgr], state, LAST)
+        elif owner == qmgr:
+            states = _chain_of_states(saved[hop, qmgr], state, valid_until)
             by_hop[hop] = _with_first_state_dated(states, qmgr, last_arrivals)
     return by_hop
 
@@ -283,7 +271,6 @@ def _last_arrivals(lake: Lake) -> dict[str, int]:
 
 
 def _with_span(payload: bytes, span: Span) -> bytes:
-    """Return a serialized state with another span."""
     state = parse_state(payload)
     state.span = span
     return serialize_state(state)
@@ -298,40 +285,23 @@ def _merge_days(qmgr: str, by_hop: Mapping[int, Sequence[bytes]]) -> Iterator[by
     positions = {hop: [ORIGIN, *map(_position, states)] for hop, states in by_hop.items()}
     previous_indexes = dict.fromkeys(positions, 0)
     previous_put_seq = NO_PUT_SEQ
-    for end_of_day in _ends_of_days(positions):
+    # A state belongs to the day of its newest put.
+    days = {position.span.newest // DAY for chain in positions.values() for position in chain[1:]}
+    for day in sorted(days):
+        end_of_day = (day + 1) * DAY
         # Merge each hop's last state up to the end of this day.
         indexes = {hop: last_before(chain, end_of_day) for hop, chain in positions.items()}
         states = {hop: by_hop[hop][index - 1] for hop, index in indexes.items() if index}
         merged = merge_hop_states(qmgr, states)
 
         put_seq, span = _position(merged)
-        oldest = _oldest_put_between(positions, previous_indexes, indexes)
+        oldest = min(
+            earliest_after(chain[: indexes[hop] + 1], previous_indexes[hop])
+            for hop, chain in positions.items()
+        )
         yield _with_span(merged, Span(previous_put_seq, oldest, span.newest))
         previous_indexes = indexes
         previous_put_seq = put_seq
-
-
-def _ends_of_days(positions: Mapping[int, Sequence[Position]]) -> Iterator[int]:
-    """Yield the midnight after each day for which some hop has a state, in order.
-
-    A state belongs to the day of its newest put. `positions` has each hop's states, after a first
-    entry that stands for no state.
-    """
-    days = {position.span.newest // DAY for chain in positions.values() for position in chain[1:]}
-    for day in sorted(days):
-        yield (day + 1) * DAY
-
-
-def _oldest_put_between(
-    positions: Mapping[int, Sequence[Position]], after: Mapping[int, int], upto: Mapping[int, int]
-) -> int:
-    """Return the earliest put that any hop has routed between two of its states.
-
-    `after` and `upto` have the indexes of those states in each hop's `positions`.
-    """
-    return min(
-        earliest_after(chain[: upto[hop] + 1], after[hop]) for hop, chain in positions.items()
-    )
 
 
 def _saved_row(qmgr: str, state: bytes, following: bytes) -> tuple[object, ...]:

@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.store.format import FORMAT_PROPERTY
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_writes import set_properties
 from clwl_spark.lakehouse.views.stored import create_ledger_views
+from clwl_spark.rows import only_keys
 from clwl_spark.spark.filesystem.files import write_new
 from clwl_spark.spark.filesystem.locations import is_uri, join_path
 from clwl_spark.spark.frames import to_arrow
@@ -145,4 +146,4 @@ def _drop(lake: Lake, name: str) -> None:
 
 def _copies(lake: Lake) -> dict[str, _Copy]:
     copies = json.loads(lake.read_property(_MOVED) or "{}")
-    return {name: _Copy(*cells) for name, cells in copies.items() if name in IN_LEDGER}
+    return {name: _Copy(*cells) for name, cells in only_keys(copies, IN_LEDGER).items()}

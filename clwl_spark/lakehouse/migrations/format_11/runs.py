@@ -6,7 +6,7 @@ Times are in microseconds. FIRST is before all times, and LAST after all.
 import json
 import re
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import product
 from typing import Any, Final
@@ -44,7 +44,7 @@ from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.routing.options import route_options
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import HOPS, OUTCOMES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
@@ -102,8 +102,8 @@ def record_first_batch(upgrade: Upgrade) -> None:
 
     # No batch can recreate a state that was merged from those of several hops.
     batches = hop_batches(lake)
-    if any(batch[HOP] == MERGED for batch in batches):
-        others += [batch[RUNS_UPTO] for batch in batches if batch[HOP] == MERGED]
+    if merged := [batch[RUNS_UPTO] for batch in batches if batch[HOP] == MERGED]:
+        others += merged
         others += [row[BATCH] for row in old_rows(lake, HOP_STATES) if row[HOP] == MERGED]
     elif batches:
         others += [run[BATCH] for run in runs]
@@ -203,13 +203,10 @@ def add_hop_limits(upgrade: Upgrade) -> None:
 @contextmanager
 def _completing_runs(lake: Lake) -> Iterator[list[dict[str, Any]]]:
     """Yield the rows of `runs` in order, and store those that the block changes in one commit."""
-    stored = lake.in_memory(RUNS.name).sort_by(BATCH).to_pylist()
-    runs = [dict(run) for run in stored]
+    runs = lake.in_memory(RUNS.name).sort_by(BATCH).to_pylist()
     yield runs
-    changed = [run for run, before in zip(runs, stored, strict=True) if run != before]
-    if changed:
-        lake.merge(RUNS.name, pa.Table.from_pylist(changed, lake.arrow_schema(RUNS.name)))
-        require_row_count(lake, RUNS, lake.count(RUNS.name), len(stored))
+    lake.merge(RUNS.name, pa.Table.from_pylist(runs, lake.arrow_schema(RUNS.name)))
+    require_row_count(lake, RUNS, lake.count(RUNS.name), len(runs))
 
 
 def _fill(run: dict[str, Any], column: str, value: object) -> None:
@@ -233,23 +230,12 @@ def _first_stale_put(lake: Lake) -> int:
     snapshots = snapshot_catalog(lake).refs
     stale_times: list[int] = []
     for snapshot_id, first_put, last_put, first_late_put in spans.collect():
-        stale_times += _times_of_other_snapshots(snapshots, snapshot_id, first_put, last_put)
+        # This is the index of the first snapshot that starts after the first put.
+        following = bisect_right(snapshots, first_put, key=lambda snapshot: snapshot.valid_from)
+        if not following or snapshots[following - 1].snapshot_id != snapshot_id:
+            stale_times.append(first_put)  # Another snapshot, or none, is now in force then.
+        if following < len(snapshots) and snapshots[following].valid_from <= last_put:
+            stale_times.append(snapshots[following].valid_from)  # The next starts among the puts.
         if first_late_put is not None:
             stale_times.append(first_late_put)
     return min(stale_times, default=LAST)
-
-
-def _times_of_other_snapshots(
-    snapshots: Sequence[SnapshotRef], snapshot_id: str, first_put: int, last_put: int
-) -> Iterator[int]:
-    """Yield the times from which puts were routed with a snapshot that no longer applies to them.
-
-    The puts from `first_put` to `last_put` were routed with `snapshot_id`. `snapshots` are those
-    that are valid now, in order.
-    """
-    # This is the index of the first snapshot that starts after the first put.
-    following = bisect_right(snapshots, first_put, key=lambda snapshot: snapshot.valid_from)
-    if not following or snapshots[following - 1].snapshot_id != snapshot_id:
-        yield first_put  # Another snapshot, or none, is now in force then.
-    if following < len(snapshots) and snapshots[following].valid_from <= last_put:
-        yield snapshots[following].valid_from  # The next starts among the puts.

@@ -257,8 +257,7 @@ def _store_again(lake: Lake, head: SnapshotHead, cleaned: Mapping[str, pa.Table]
 
     # As in an ingest, these come first, so that a kill leaves no snapshot without its gaps.
     for table in _ABOUT_A_CAPTURE:
-        rows = renamed(table)
-        if rows.num_rows:
+        if rows := renamed(table):
             lake.replace(
                 table.name, rows.cast(lake.arrow_schema(table.name)), c.SNAPSHOT_ID, [name]
             )

@@ -19,8 +19,6 @@ def add_parts(upgrade: Upgrade) -> None:
     lake = upgrade.lake
     rows = lake.in_memory(TABLE_CAPTURES.name).to_pylist()
     outdated = [row for row in rows if row["parts"] is None]
-    if not outdated:
-        return
     texts: dict[tuple[str, str], str] = {}
     for row in outdated:
         content = (row[c.TABLE], row["digest"])
@@ -30,5 +28,4 @@ def add_parts(upgrade: Upgrade) -> None:
             texts[content] = parts_text(split_parts(stored.drop_columns(c.SNAPSHOT_ID)))
         row |= {"parts": texts[content], "absence": Absence.DELETED.value}
     table = pa.Table.from_pylist(rows, lake.arrow_schema(TABLE_CAPTURES.name))
-    names = sorted({row[c.SNAPSHOT_ID] for row in rows})
-    lake.replace(TABLE_CAPTURES.name, table, c.SNAPSHOT_ID, names)
+    lake.overwrite(TABLE_CAPTURES.name, table)

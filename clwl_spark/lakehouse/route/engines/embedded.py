@@ -61,7 +61,6 @@ from clwl_spark.lakehouse.route.output import Destination, describe_file
 from clwl_spark.lakehouse.runs.intake.by_arrow import (
     Split,
     duplicate_rows,
-    group_by_rows,
     read_uncast,
     without_views,
 )
@@ -77,6 +76,7 @@ from clwl_spark.lakehouse.runs.runs import claim, update_claim
 from clwl_spark.lakehouse.runs.state import starting_states, state_rows
 from clwl_spark.lakehouse.store.commits import DataFile
 from clwl_spark.lakehouse.store.creation import indexed_columns
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm import choose

@@ -12,11 +12,10 @@ dictionary-encoded.
 Source: SEMANTICS S1, P1.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from operator import attrgetter
 from threading import Lock
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pandas as pd
@@ -49,7 +48,6 @@ from clwl_spark.tables.cells import is_text
 from clwl_spark.tables.normalize.by_arrow import invalid_values, matches, normalize, read_column
 from clwl_spark.tables.normalize.spellings import OPERATION, OTHER_CALL
 
-Item = TypeVar("Item")
 _BATCH_ROWS: Final = 200_000
 _OPERATION_FIELD: Final = pa.field(OPERATION, pa.string())
 Unreadable = Mapping[str, NDArray[np.bool_]]
@@ -78,23 +76,6 @@ class Split:
         position, _, path = name.partition("@")
         start, _, rows = position.partition("+")
         return cls(path, int(start), int(rows))
-
-
-def group_by_rows(
-    items: Iterable[Item], limit: int, rows: Callable[[Item], int] = attrgetter("rows")
-) -> Iterator[tuple[Item, ...]]:
-    """Yield consecutive items in groups of up to `limit` rows; a larger item is its own group."""
-    group: list[Item] = []
-    total = 0
-    for item in items:
-        if group and total + rows(item) > limit:
-            yield tuple(group)
-            group = []
-            total = 0
-        group.append(item)
-        total += rows(item)
-    if group:
-        yield tuple(group)
 
 
 def read_split(
@@ -190,43 +171,25 @@ def read_uncast(
     """
     metadata = pq.read_metadata(parquet_source(split.path), memory_map=True)
     groups = _row_groups(metadata, split)
+    paths = {column.path for column in metadata.schema}
     with parquet_file(
         split.path,
         metadata=metadata,
-        read_dictionary=_column_paths(metadata, dictionaries),
+        read_dictionary=[path for path in paths if path.lower() in dictionaries],
         coerce_int96_timestamp_unit="us",
     ) as file:
-        spellings = _columns_to_read(file.schema_arrow, schema)
-        names = list(spellings)
-        names_in_file = list(spellings.values())
+        fields = {field.name.lower(): field for field in file.schema_arrow}
+        names = [name for name in schema.names if name in fields]
+        if c.BIND in schema.names and OPERATION in fields and OPERATION not in names:
+            kind = fields[OPERATION].type
+            if is_text(kind.value_type if pa.types.is_dictionary(kind) else kind):
+                names.append(OPERATION)
+        names_in_file = [fields[name].name for name in names]
         for batch in file.iter_batches(batch_rows, groups, names_in_file, use_threads=False):
             if names_in_file == names:
                 yield batch
             else:
                 yield batch.select(names_in_file).rename_columns(names)
-
-
-def _column_paths(metadata: Any, names: Sequence[str]) -> list[str]:  # noqa: ANN401  (not exported)
-    """Return a Parquet file's own spelling of some columns, which are named in lower case.
-
-    A column that the file lacks is left out.
-    """
-    paths = {metadata.schema.column(index).path for index in range(metadata.num_columns)}
-    return [path for path in paths if path.lower() in names]
-
-
-def _columns_to_read(file_schema: pa.Schema, schema: pa.Schema) -> dict[str, str]:
-    """Map the columns that `read_uncast` reads from a file to the file's spelling of them."""
-    fields = {field.name.lower(): field for field in file_schema}
-    wanted = list(schema.names)
-    is_for_validation = c.BIND in wanted
-    if is_for_validation and OPERATION in fields and _holds_text(fields[OPERATION].type):
-        wanted.append(OPERATION)
-    return {name: fields[name].name for name in wanted if name in fields}
-
-
-def _holds_text(kind: pa.DataType) -> bool:
-    return is_text(kind.value_type if pa.types.is_dictionary(kind) else kind)
 
 
 def _cast_batch(
@@ -244,36 +207,26 @@ def _cast_batch(
     columns: dict[str, pa.Array] = {}
     masks: dict[str, NDArray[np.bool_]] = {}
     for field in fields:
-        as_words = field.name in dictionaries
-        columns[field.name], is_unreadable = _cast_column(batch, field, as_words=as_words)
+        name = field.name
+        if batch.schema.get_field_index(name) < 0:
+            columns[name] = pa.nulls(batch.num_rows, field.type)
+            continue
+        try:
+            columns[name], is_unreadable = read_column(
+                name, batch[name], field.type, as_words=name in dictionaries
+            )
+        except pa.ArrowException as error:
+            raise SplitError(
+                f"a message file cannot be read directly, because its column '{name}' has "
+                f"the unexpected type {batch[name].type}. No action is needed"
+            ) from error
         if is_unreadable is not None:
-            masks[field.name] = is_unreadable
+            masks[name] = is_unreadable
 
     # A record of an MQ call other than a put is rejected like an unreadable value.
     if OPERATION in columns:
         masks[OPERATION] = matches(columns[OPERATION], OTHER_CALL).to_numpy(zero_copy_only=False)
     return pa.record_batch(normalize(columns)).select(schema.names), masks
-
-
-def _cast_column(
-    batch: pa.RecordBatch, field: pa.Field, *, as_words: bool
-) -> tuple[pa.Array, NDArray[np.bool_] | None]:
-    """Return a column in the field's type, and a mask of its unreadable values if there are any.
-
-    A column that the batch lacks is all null.
-
-    With `as_words`, the column is dictionary-encoded.
-    """
-    index = batch.schema.get_field_index(field.name)
-    if index < 0:
-        return pa.nulls(batch.num_rows, field.type), None
-    try:
-        return read_column(field.name, batch.column(index), field.type, as_words=as_words)
-    except pa.ArrowException as error:
-        raise SplitError(
-            f"a message file cannot be read directly, because its column '{field.name}' has "
-            f"the unexpected type {batch.schema.field(index).type}. No action is needed"
-        ) from error
 
 
 MESSAGE_REQUEST: Final = REQUEST[1:]
@@ -339,7 +292,8 @@ class Requests:
         request in the batch, and `numbers[request_of_row]` has that of each message.
         """
         columns = [dictionary_codes(batch[name]) for name in MESSAGE_REQUEST]
-        snapshot_indexes = _snapshots_at(batch[c.PUT_TIME], self._valid_from)
+        micros = batch[c.PUT_TIME].view(pa.int64()).fill_null(np.iinfo(np.int64).min).to_numpy()
+        snapshot_indexes = np.searchsorted(self._valid_from, micros, side="right") - 1
         # Adding 1 turns the -1 of "no snapshot" into a code.
         codes = [snapshot_indexes + 1, *(column.codes for column in columns)]
         request_of_row = _number_distinct_rows(codes)
@@ -398,7 +352,10 @@ class Requests:
             first_broken_rule = np.minimum(first_broken_rule, rule_of_word[column.codes])
             values_by_name[name] = [words[code] for code in column.codes.tolist()]
 
-        requests = _as_requests(values_by_name)
+        # The scope is the last column of a request.
+        *other_columns, scopes = values_by_name.values()
+        effective_scopes = map(_effective_scope, values_by_name[c.OBJECT_TYPE], scopes)
+        requests = list(map(Request, *other_columns, effective_scopes))
         self._requests += requests
         plan_ids = np.array([spark_hash(request) for request in requests], dtype=np.int64)
         self.plan_ids = np.concatenate([self.plan_ids, plan_ids])
@@ -458,13 +415,6 @@ def _number_distinct_rows(columns: Sequence[NDArray[np.int64]]) -> NDArray[np.in
 
     numbers, _ = pd.factorize(numbers)
     return numbers.astype(np.int64)
-
-
-def _snapshots_at(put_time: pa.Array, valid_from: NDArray[np.int64]) -> NDArray[np.int64]:
-    """Return for each put time the index of the snapshot in force; -1 if there is none."""
-    micros = put_time.view(pa.int64()).fill_null(np.iinfo(np.int64).min).to_numpy()
-    indexes: NDArray[np.int64] = np.searchsorted(valid_from, micros, side="right") - 1
-    return indexes
 
 
 def _first_rejecting_rule(column: str, value: str | None) -> int:
@@ -560,34 +510,13 @@ def _validate_batch(
     numbers, request_of_row = requests.numbers_of(batch)
     errors = requests.errors[numbers][request_of_row]
     for rule in _ROW_RULES:
-        for is_broken in _rows_breaking(rule, batch, unread):
-            _set_error(errors, is_broken, rule.error)
+        number = error_number(rule.error)
+        for name in rule.columns:
+            is_broken = _rows_breaking_in(name, rule, batch, unread)
+            if is_broken is not None:
+                # A message keeps an error that comes earlier in `RejectError`.
+                errors[is_broken & ((errors == NO_ERROR) | (errors > number))] = number
     return requests.plan_ids[numbers][request_of_row], errors
-
-
-def _as_requests(values_by_name: dict[str, list[str | None]]) -> list[Request]:
-    """Convert the columns of REQUEST to one `Request` for each row.
-
-    The scope is set to None wherever it makes no difference to routing.
-    """
-    # The scope is the last column of a request.
-    *other_columns, scopes = values_by_name.values()
-    effective_scopes = map(_effective_scope, values_by_name[c.OBJECT_TYPE], scopes)
-    rows = zip(*other_columns, effective_scopes, strict=True)
-    return list(map(Request._make, rows))
-
-
-def _rows_breaking(
-    rule: RejectRule, batch: pa.RecordBatch, unread: Unreadable
-) -> Iterator[NDArray[np.bool_]]:
-    """Yield masks of the messages that fail a validation rule, one per affected column.
-
-    `unread` marks the values that their column's type could not hold.
-    """
-    for name in rule.columns:
-        mask = _rows_breaking_in(name, rule, batch, unread)
-        if mask is not None:
-            yield mask
 
 
 def _rows_breaking_in(
@@ -620,17 +549,6 @@ def _bind_codes(column: pa.Array) -> NDArray[np.int8]:
     """Return each row's MQOO_BIND code; _UNKNOWN_BIND for an invalid value."""
     codes, values = dictionary_codes(column)
     mq_codes = [
-        BIND_CODES.get(MESSAGE_DEFAULTS[c.BIND] if value is None else value, _UNKNOWN_BIND)
-        for value in values
+        BIND_CODES.get(str(value), _UNKNOWN_BIND) for value in _with_default(c.BIND, values)
     ]
     return np.array(mq_codes, dtype=np.int8)[codes]
-
-
-def _set_error(errors: NDArray[np.int8], where: NDArray[np.bool_], error: RejectError) -> None:
-    """Give the messages in the mask `where` an error, by changing `errors` in place.
-
-    A message keeps an error that it has already if that comes earlier in `RejectError`.
-    """
-    number = error_number(error)
-    has_lower_priority = (errors == NO_ERROR) | (errors > number)
-    errors[where & has_lower_priority] = number

@@ -8,11 +8,10 @@ that.
 A *suspect* is a message that may be a duplicate. Either its key occurs twice within the batch
 (`IS_TWICE`), or it is *late*, which means that its sender has reached its put_seq already.
 
-A message's *key* is (qmgr, put_seq, message_id). A *bucket* is a group of senders that are routed
-together, and a *note* a folder through which a Spark batch passes rows to the driver.
+A message's *key* is (qmgr, put_seq, message_id).
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -26,8 +25,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
-from clwl_spark.lakehouse.runs.intake.by_arrow import group_by_rows
 from clwl_spark.lakehouse.runs.run_record import Note, Run
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.choice.duplicates import (
     IS_TWICE,
@@ -67,18 +66,14 @@ def routed_in_parts(
         # Keys with similar put_seq are looked up together, so that each lookup reads few outcomes.
         by_put_seq = sorted(suspects, key=lambda part: part.low)
         for parts in group_by_rows(by_put_seq, max_keys):
-            for qmgr, serialized in _look_up(lake, run, parts).items():
+            keys = pa.concat_tables(part.read() for part in parts)
+            routed = routed_keys_by_qmgr(keys, routed_before(lake, run, keys))
+            for qmgr, serialized in routed.items():
                 # A queue manager gets an entry even if it is empty, to show that it was looked up.
                 spills = routed_by_qmgr.setdefault(qmgr, [])
                 if from_ipc(serialized).num_rows:
                     spills.append(SpilledKeys.write(serialized, spill_file))
     return routed_by_qmgr
-
-
-def _look_up(lake: Lake, run: Run, suspects: Iterable[SpilledKeys]) -> Mapping[str, bytes]:
-    """Return the serialized keys of the suspects that were routed before, by queue manager."""
-    keys = pa.concat_tables(part.read() for part in suspects)
-    return routed_keys_by_qmgr(keys, routed_before(lake, run, keys))
 
 
 def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
@@ -97,7 +92,9 @@ def routed_before(lake: Lake, run: Run, suspects: pa.Table) -> pa.Table:
     with _reading_outcomes(lake, run):
         # There is no dataset if only Spark can read the table.
         if outcomes is None:
-            routed = _find_by_spark(lake, run, keys)
+            frame = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
+            found = duplicate_keys(lake, run, frame).withColumn(OPENED, F.explode(OPENED))
+            routed = _comparable(to_arrow(found))
         else:
             routed = _find_in_files(outcomes, keys, by_id=run.duplicates_by_id)
     # A publication has an outcome for each of its copies.
@@ -175,14 +172,6 @@ def _may_match(keys: pa.Table) -> pc.Expression:
     if keys.num_rows <= _FEW_KEYS:
         condition &= put_seq.isin(pc.unique(keys[c.PUT_SEQ]))
     return condition
-
-
-def _find_by_spark(lake: Lake, run: Run, keys: pa.Table) -> pa.Table:
-    """Return those message keys that `outcomes` had before the run, reading it with Spark."""
-    # With IS_TWICE false, every key is looked up in `outcomes`.
-    suspects = frame_from_arrow(lake.spark, keys).withColumn(IS_TWICE, F.lit(False))
-    routed = duplicate_keys(lake, run, suspects).withColumn(OPENED, F.explode(OPENED))
-    return _comparable(to_arrow(routed))
 
 
 def _comparable(keys: pa.Table) -> pa.Table:

@@ -17,8 +17,9 @@ Source: SEMANTICS C2, C3.
 import shutil
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import chain
+from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Final
@@ -42,11 +43,11 @@ from clwl_spark.lakehouse.runs.progress import mark_before, mark_in_checkpoint, 
 from clwl_spark.lakehouse.runs.run_record import NOTHING, UNKNOWN, IntakeMark, Run
 from clwl_spark.lakehouse.runs.runs import begin_run
 from clwl_spark.lakehouse.store.delta_log import logged_transactions
+from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import active_files, new_files, newest_version
 from clwl_spark.lakehouse.store.periods import Period
-from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.spark.filesystem.files import parquet_file
 from clwl_spark.tables import MESSAGES, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
@@ -79,7 +80,6 @@ class PendingMessages:
 
     @property
     def rows(self) -> int:
-        """The number of messages."""
         return sum(split.rows for split in self.splits)
 
 
@@ -121,8 +121,9 @@ def _period_files(lake: Lake, period: Period, version: int, folder: Path) -> Fil
     folder.mkdir(exist_ok=True)
 
     period_files = []
-    with_rows = [(path, rows) for path, rows in files if rows]
-    for index, (path, rows) in enumerate(with_rows):
+    for index, (path, rows) in enumerate(files):
+        if not rows:
+            continue
         batches = read_split(Split(path, 0, rows), MESSAGES.arrow(period.columns), _SPLIT_ROWS)
         is_in_period = pa.chunked_array(map(period.mask, batches)).to_numpy()
         if is_in_period.all():
@@ -206,9 +207,7 @@ def _new_message_files(scope: _IntakeScope, before: IntakeMark, upto: IntakeMark
             f"version {upto.version}, but version {before.version} was already routed. Restore "
             "the table, or start again in a new lake"
         )
-    added = None
-    if before.version != UNKNOWN:
-        added = new_files(folder, before.version, upto.version)
+    added = None if before.version == UNKNOWN else new_files(folder, before.version, upto.version)
     # Without the commits or their files, only the keys can show which rows are new.
     if added is None or first_missing_file([*added.appended, *added.changed]):
         return _unrouted_by_key(scope, upto)
@@ -283,47 +282,34 @@ def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
     # Prefer the version before the killed attempt's commit. If that is unavailable, leave out the
     # attempt's files, which works only until somebody compacts them with others.
     transaction = run.once(table)
-    written_at = _version_with(lake, table, transaction)
-    older = None if written_at is None else lake.dataset(table, version=written_at - 1)
+    older = None
+    # The log is read newest first, and a transaction's own version is the ID of its batch.
+    for version, batch_id in logged_transactions(lake.path(table), transaction.application):
+        if batch_id == run.batch_id:
+            older = lake.dataset(table, version=version - 1)
+        if batch_id <= run.batch_id:
+            break
     return lake.dataset(table, without=transaction) if older is None else older
 
 
-def _version_with(lake: Lake, table: str, transaction: Transaction) -> int | None:
-    """Return the newest version of a table that committed a batch's transaction; None if none."""
-    # A transaction's own version is the ID of its batch.
-    versions = []
-    for version, batch_id in logged_transactions(lake.path(table), transaction.application):
-        if batch_id < transaction.version:
-            break  # The log is read newest first, so only earlier batches follow.
-        if batch_id == transaction.version:
-            versions.append(version)
-    return max(versions, default=None)
-
-
-def _to_splits(files: Files) -> list[Split]:
+def _to_splits(files: Files) -> Iterator[Split]:
     """Divide Parquet files into splits of limited size, for workers to read."""
-    splits: list[Split] = []
     for path, rows in files:
-        splits += [Split(path, 0, rows)] if rows <= _SPLIT_ROWS else _split_large_file(path, rows)
-    return splits
+        row_groups = []
+        if rows > _SPLIT_ROWS:
+            with parquet_file(path) as file:
+                row_groups = list(map(file.metadata.row_group, range(file.num_row_groups)))
+        # A small file is one split. So is one with a wrong count, which reading it reports.
+        if not row_groups or _count_rows(row_groups) != rows:
+            yield Split(path, 0, rows)
+            continue
+        for groups in group_by_rows(row_groups, _SPLIT_ROWS, attrgetter("num_rows")):
+            start = 0 if groups[0] is row_groups[0] else row_group_middle(groups[0])
+            yield Split(path, start, _count_rows(groups))
 
 
-def _split_large_file(path: str, rows: int) -> list[Split]:
-    """Divide a large file into splits of consecutive row groups."""
-    with parquet_file(path) as file:
-        groups = [file.metadata.row_group(index) for index in range(file.metadata.num_row_groups)]
-    if sum(group.num_rows for group in groups) != rows:
-        return [Split(path, 0, rows)]  # Reading this split reports the wrong number of rows.
-
-    splits: list[Split] = []
-    for group in groups:
-        if not splits:
-            splits.append(Split(path, 0, group.num_rows))
-        elif splits[-1].rows + group.num_rows <= _SPLIT_ROWS:
-            splits[-1] = replace(splits[-1], rows=splits[-1].rows + group.num_rows)
-        else:
-            splits.append(Split(path, row_group_middle(group), group.num_rows))
-    return splits
+def _count_rows(row_groups: Iterable[pq.RowGroupMetaData]) -> int:
+    return sum(group.num_rows for group in row_groups)
 
 
 def copy_unrouted(
@@ -342,7 +328,10 @@ def copy_unrouted(
     file_ends = np.cumsum([rows for _, rows in among])
     is_new = np.zeros(file_ends[-1], dtype=np.bool_)
     for keys in _keys_in_parts(among, taken, routed, folder):
-        new_keys = _keys_not_taken(keys)
+        is_taken = pc.field(_ROW).is_null()
+        new_keys = keys.filter(~is_taken).join(
+            keys.filter(is_taken), _KEYS.names, join_type="left anti"
+        )
         if rewritten:
             new_keys = _in_first_file(new_keys, file_ends)
         is_new[new_keys[_ROW].to_numpy()] = True
@@ -353,16 +342,6 @@ def copy_unrouted(
             path, _ = among[index]
             copies.append(copy_rows(path, mask, folder / f"{index}.parquet"))
     return copies
-
-
-def _keys_not_taken(keys: pa.Table) -> pa.Table:
-    """Return the keys of the new messages: those that no routed or already taken message has.
-
-    `keys` mixes both kinds. A candidate has its row number in _ROW, and a routed or taken message
-    has null.
-    """
-    is_taken = pc.field(_ROW).is_null()
-    return keys.filter(~is_taken).join(keys.filter(is_taken), _KEYS.names, join_type="left anti")
 
 
 def _keys_in_parts(
@@ -377,14 +356,7 @@ def _keys_in_parts(
     file_rows = sum(rows for _, rows in (*among, *taken))
     routed_rows = sum(table.count_rows(in_range) for table in routed)
     part_count = (file_rows + routed_rows) // _AT_ONCE + 1
-    keys = chain(_numbered_keys(among), _taken_keys(taken, routed, in_range))
-    yield from _regroup_on_disk(_partition_keys(keys, part_count), part_count, folder)
-
-
-def _regroup_on_disk(
-    batches: Iterable[tuple[int, pa.RecordBatch]], part_count: int, folder: Path
-) -> Iterator[pa.Table]:
-    """Spill batches of keys, each with the number of its part, and yield each part as a table."""
+    batches = _partition_keys(_all_keys(among, taken, routed, in_range), part_count)
     # All batches go to one file, and each part remembers which of them are its own.
     batches_by_part: list[list[int]] = [[] for _ in range(part_count)]
     with TemporaryFile(dir=folder) as file:
@@ -393,23 +365,29 @@ def _regroup_on_disk(
             for index, (part, batch) in enumerate(batches):
                 writer.write_batch(batch)
                 batches_by_part[part].append(index)
-
         reader = pa.ipc.open_file(file)
         for indexes in batches_by_part:
             yield pa.Table.from_batches(map(reader.get_batch, indexes), _SPILLED)
 
 
-def _taken_keys(
-    taken: Files, routed: Sequence[Dataset], in_range: pc.Expression
+def _all_keys(
+    among: Files, taken: Files, routed: Sequence[Dataset], in_range: pc.Expression
 ) -> Iterator[pa.RecordBatch]:
-    """Yield the keys of the messages that are not new, with null as their row number.
-
-    They are those in the files `taken`, and those in the tables `routed` that match the filter
-    `in_range`.
-    """
-    scans = [_scan_keys(table, in_range) for table in routed]
-    for keys in chain(_read_files(taken, _KEYS), *scans):
-        yield _comparable(keys, pa.nulls(len(keys), pa.int64()))
+    """Yield the keys of the files `among` with their row numbers, and the other keys with null."""
+    start = 0
+    for batch in _read_files(among, _KEYS):
+        yield _comparable(batch, pa.array(np.arange(start, start + len(batch))))
+        start += len(batch)
+    # A scan of all files at once would read far ahead.
+    scans = (
+        file.to_batches(
+            table.schema, _KEYS.names, in_range, batch_size=_READ_ROWS, batch_readahead=1
+        )
+        for table in routed
+        for file in table.get_fragments(in_range)
+    )
+    for batch in chain(_read_files(taken, _KEYS), chain.from_iterable(scans)):
+        yield _comparable(batch.cast(_KEYS), pa.nulls(len(batch), pa.int64()))
 
 
 def _partition_keys(
@@ -447,24 +425,6 @@ def _read_files(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
     """Yield the given columns of Parquet files as Arrow batches."""
     for path, rows in files:
         yield from read_split(Split(path, 0, rows), columns, _READ_ROWS)
-
-
-def _scan_keys(table: Dataset, condition: pc.Expression) -> Iterator[pa.RecordBatch]:
-    """Yield a dataset's message keys file by file, as a scan of all files reads far ahead."""
-    for file in table.get_fragments(condition):
-        batches = file.to_batches(
-            table.schema, _KEYS.names, condition, batch_size=_READ_ROWS, batch_readahead=1
-        )
-        for batch in batches:
-            yield batch.cast(_KEYS)
-
-
-def _numbered_keys(files: Files) -> Iterator[pa.RecordBatch]:
-    """Yield the keys of the messages in some files, each with its row number across them."""
-    start = 0
-    for batch in _read_files(files, _KEYS):
-        yield _comparable(batch, pa.array(np.arange(start, start + len(batch))))
-        start += len(batch)
 
 
 def _comparable(keys: pa.RecordBatch, rows: pa.Array) -> pa.RecordBatch:

@@ -12,6 +12,7 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import product
 from typing import Final
 
 import pyarrow as pa
@@ -26,7 +27,7 @@ from clwl_spark.lakehouse.runs.runs import written_end
 from clwl_spark.lakehouse.store.delta_log import Commit
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.local_reads import active_files, newest_version
+from clwl_spark.lakehouse.store.local_reads import active_files
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.spark.filesystem import files
 from clwl_spark.spark.filesystem.files import is_file, parquet_file, parquet_source
@@ -44,11 +45,9 @@ def unreadable_messages(lake: Lake, *, reads: bool) -> LostMessagesError | None:
     """
     data_files = _message_files(lake)
     checks = (_check_footer, _check_all_rows) if reads else (_check_footer,)
-    for check in checks:
-        for path, rows in data_files:
-            why = check(path, rows)
-            if why:
-                return lost_file_error(lake, path, why)
+    for check, (path, rows) in product(checks, data_files):
+        if why := check(path, rows):
+            return lost_file_error(lake, path, why)
     return None
 
 
@@ -88,11 +87,7 @@ def _message_files(lake: Lake) -> Sequence[tuple[str, int]]:
 
     The list is empty if the Delta log cannot supply it, so that no file is reported as lost.
     """
-    folder = lake.path(MESSAGES.name)
-    version = newest_version(folder)
-    if version is None:
-        return []
-    return active_files(folder, version) or []
+    return active_files(lake.path(MESSAGES.name), version=None) or []
 
 
 ANY_AGE: Final = {
@@ -122,21 +117,17 @@ def needs_keys(lake: Lake, run: Run) -> bool:
     if run.is_by_key or run.taken is None or run.taken.version == NOTHING:
         return False
     upto = run.upto or newest_mark(lake)
-    return upto is not None and _is_more_than_appends(lake, run.taken, upto)
-
-
-def _is_more_than_appends(lake: Lake, taken: IntakeMark, upto: IntakeMark) -> bool:
-    """Return whether anything but readable appends lies between two versions of `messages`."""
-    if taken.version == UNKNOWN or taken.table_id != upto.table_id:
+    if upto is None:
+        return False
+    if run.taken.version == UNKNOWN or run.taken.table_id != upto.table_id:
         return True
-    commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
-    # None means that the log has lost some of them. A commit hides rows if its files may mix new
-    # and old ones, as after a MERGE.
+    commits = commits_after(lake, MESSAGES.name, run.taken.version, upto.version)
+    # None means that the log has lost some of them.
     if commits is None or any(commit.hides_rows for commit in commits):
         return True
     if not _may_be_vacuumed(commits):
         return False
-    added = lake.backend.appended_files(MESSAGES.name, taken.version, upto.version)
+    added = lake.backend.appended_files(MESSAGES.name, run.taken.version, upto.version)
     return first_missing_file(added) is not None
 
 
@@ -162,22 +153,12 @@ def is_fixed_by_keys(lake: Lake, run: Run, error: Exception) -> bool:
     has_lost_files = _GONE.search(str(error)) is not None
     if not (needs_new_stream or has_lost_files) or written_end(lake, run) is not None:
         return False
-    return needs_new_stream or _are_lost_rows_elsewhere(lake, run, run.taken.version)
-
-
-def _are_lost_rows_elsewhere(lake: Lake, run: Run, routed_version: int) -> bool:
-    """Return whether the rows of a file that a stream missed are likely to be in other files now.
-
-    That happens when the file was compacted and then vacuumed, and a rescan then finds the rows.
-    `routed_version` is the version of `messages` up to which all are routed.
-    """
+    if needs_new_stream or needs_keys(lake, run):
+        return True
+    # The rows of a file that was compacted and then vacuumed are in other files now.
     if lake.backend.shows_files:
-        # If every current file exists, the missing one was only part of an older version.
-        has_all_current_files = first_missing_file(_message_files(lake)) is None
-        return has_all_current_files or needs_keys(lake, run)
-    # This process cannot see the files, so the commits must show whether they were compacted.
-    unread_commits = commits_after(lake, MESSAGES.name, routed_version)
-    return needs_keys(lake, run) or _may_be_vacuumed(unread_commits or ())
+        return first_missing_file(_message_files(lake)) is None
+    return _may_be_vacuumed(commits_after(lake, MESSAGES.name, run.taken.version) or ())
 
 
 def has_lost_its_end(lake: Lake, run: Run) -> bool:
@@ -187,10 +168,10 @@ def has_lost_its_end(lake: Lake, run: Run) -> bool:
     says, or at the table's newest version, so one of those must be `upto`.
     """
     # A batch without a recorded end may still take any messages.
-    if run.upto is None:
-        return False
-    possible_ends = (mark_in_checkpoint(lake, run), newest_mark(lake))
-    return run.upto not in possible_ends
+    return run.upto is not None and run.upto not in (
+        mark_in_checkpoint(lake, run),
+        newest_mark(lake),
+    )
 
 
 def with_checkpoint_by_key(lake: Lake, run: Run, operator: str) -> Run:
