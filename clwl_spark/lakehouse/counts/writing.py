@@ -21,13 +21,20 @@ from clwl_spark.errors import LakeBusyError
 from clwl_spark.lakehouse.counts.recount import bucket_start, recount
 from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import Mark, Version, current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.store.marks import (
+    Mark,
+    Version,
+    current_versions,
+    note_append,
+    read_mark,
+    write_mark,
+)
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import COUNT_MARKS, HOPS, OUTCOMES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import BUCKET, PATH_ID
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, PATH_ID
 from clwl_spark.tables.timestamps import FIRST
 
 COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
@@ -93,12 +100,19 @@ class CountUpdate:
             versions |= current_versions(lake, [PATHS])
 
         _write_rows(lake, rows, replaces)
-        return self._mark_as_valid(versions, replaces)
+        appended = rows[1] if rows and changed and not replaces else None
+        return self._mark_as_valid(versions, replaces, appended)
 
-    def _mark_as_valid(self, versions: Mapping[str, Version], replaced: TimeRanges) -> bool:
+    def _mark_as_valid(
+        self,
+        versions: Mapping[str, Version],
+        replaced: TimeRanges,
+        appended: DataFrame | pa.Table | None,
+    ) -> bool:
         """Write the mark for the counts just stored; return False if another writer intervened.
 
         `versions` are those from before they were stored, and `replaced` the times they replace.
+        `appended` has the counts if the operation has only added messages.
         """
         lake = self.lake
         # Each table got at most one commit from here, so a further one is another writer's.
@@ -108,6 +122,11 @@ class CountUpdate:
         # The times that were out of date before stay pending, unless they have just been replaced.
         pending = self.outdated & ~replaced
         write_mark(lake, COUNT_MARKS, Mark({**versions, **written}, pending, self.last.number + 1))
+        if isinstance(appended, pa.Table):  # The backlogs ask next what these commits changed.
+            puts = pa.chunked_array([*appended[FIRST_PUT].chunks, *appended[LAST_PUT].chunks])
+            hops, counts = HOPS.name, PATH_COUNTS.name
+            note_append(lake, hops, self.versions[hops], versions[hops], puts)
+            note_append(lake, counts, versions[counts], written[counts], appended[c.PUT_TIME])
         for table in written:
             lake.backend.compact_small_files(table)
         return True
