@@ -9,6 +9,7 @@ order of the rows.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -23,8 +24,11 @@ from clwl_spark.lakehouse.load.loaded.contents import NewPart
 from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.lakehouse.load.read.put_tables import add_table_puts
 from clwl_spark.lakehouse.load.tabular.file_table import FileTable, UnreadableFileError
-from clwl_spark.spark.conf import ONE_JOB_ROWS, in_few_tasks, tuned_for
+from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
 from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.internals import has_jvm
+from clwl_spark.spark.materialize import persisted
+from clwl_spark.spark.parallel import session_cores
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -109,14 +113,16 @@ def _with_plain_text_parsed(
 def _count_unchanged(extremes: DataFrame, check: "_Check") -> int | None:
     """Return the number of puts that `_extreme_rows` stand for; None if the check changes any."""
     spark = extremes.sparkSession
-    # Checking a few rows here is much cheaper than starting Python on the executors.
-    with tuned_for(spark, ONE_JOB_ROWS):
-        first_rows = to_arrow(extremes.limit(_DRIVER_ROWS))
-    if first_rows.num_rows < _DRIVER_ROWS:
-        results = pa.Table.from_batches(check(first_rows.to_batches()))
-    else:
-        with in_few_tasks(spark):
-            results = to_arrow(extremes.mapInArrow(check, "is_unchanged boolean, puts bigint"))
+    # The cache saves a second scan if there are many names. Over Connect, it can cost a write.
+    caching = persisted(extremes) if has_jvm(spark) else nullcontext(extremes)
+    with tuned_for(spark, ONE_JOB_ROWS), caching as rows:
+        # Checking a few rows here is much cheaper than starting Python on the executors.
+        first_rows = to_arrow(rows.limit(_DRIVER_ROWS))
+        if first_rows.num_rows < _DRIVER_ROWS:
+            results = pa.Table.from_batches(check(first_rows.to_batches()))
+        else:
+            spread = rows.repartition(session_cores(spark))
+            results = to_arrow(spread.mapInArrow(check, "is_unchanged boolean, puts bigint"))
     return pc.sum(results["puts"]).as_py() if pc.all(results["is_unchanged"]).as_py() else None
 
 

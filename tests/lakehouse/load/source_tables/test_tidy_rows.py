@@ -80,6 +80,12 @@ def test_all_rows_are_converted_if_one_outside_the_sample_is_untidy(spark, case)
     assert loaded(spark, UNTIDY[case])[0] is None
 
 
+def test_tasks_check_a_table_with_many_names(spark, monkeypatch):
+    monkeypatch.setattr("clwl_spark.lakehouse.load.source_tables.tidy_rows._DRIVER_ROWS", 2)
+    assert loaded(spark, {})[0].num_rows == len(PUTS)
+    assert loaded(spark, UNTIDY["padding"])[0] is None
+
+
 def test_a_table_with_a_handle_field_is_not_tidy(spark):
     tidy, converted = loaded(spark, {}, {"open_id": "hobj"})
     assert tidy is None
