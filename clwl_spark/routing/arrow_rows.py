@@ -10,7 +10,6 @@ from numpy.typing import NDArray
 
 
 def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
-    """Build an Arrow table from zero or more tuples."""
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
     arrays = [
         pa.array(cells, type=data_type)
@@ -72,5 +71,4 @@ def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
 
 
 def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
-    """Iterate over an Arrow table's rows as Python tuples."""
     return zip(*(column.to_pylist() for column in rows.columns), strict=True)

@@ -179,7 +179,6 @@ class Bindings:
         entries["row"][slots] = log_row
 
     def close(self) -> None:
-        """Delete the temporary files."""
         self._logs.clear()
         self._files.close()
 

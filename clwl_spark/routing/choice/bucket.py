@@ -194,7 +194,6 @@ def parse_documents(facts: Mapping[str, str | Mapping[str, Any]]) -> dict[str, M
 
 
 def missing_plans_block(plan_ids: Iterable[int]) -> RoutedBlock:
-    """Report the plans that messages need, but that do not exist."""
     ids = pa.table({c.PLAN_ID: pa.array(sorted(plan_ids), pa.int64())})
     return RoutedBlock(KIND_MISSING, data=to_ipc(ids))
 

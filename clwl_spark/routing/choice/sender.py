@@ -72,7 +72,6 @@ class Sender:
 
     @property
     def has_routed(self) -> bool:
-        """Whether the queue manager has routed any message of this batch."""
         return self.newest > _BEFORE_ALL
 
     def turns(self, put_seq: Longs, put_time: Longs) -> Longs:

@@ -31,7 +31,6 @@ _LAST_SENDER: Final = "clwl_last_sender"
 
 
 def has_put_seq(messages: DataFrame) -> bool:
-    """Return whether the user has numbered the messages."""
     return c.PUT_SEQ in map(str.lower, messages.columns)
 
 

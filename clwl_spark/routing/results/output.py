@@ -416,7 +416,6 @@ def missing_plan_ids(data: bytes) -> list[int]:
 
 
 def parse_statistics(text: str) -> dict[str, Any]:
-    """Parse the JSON statistics, such as outcome counts, that a routing worker reports."""
     counts: dict[str, Any] = json.loads(text)
     return counts
 
