@@ -535,7 +535,8 @@ def with_copies(
 
     spark = members.sparkSession
     copies = members.mapInArrow(copy, from_arrow_schema(class_rows.schema))
-    return frame_from_arrow(spark, rows).union(copies)
+    # Spark would cut the few rows into a tiny file for each core, which then need compacting.
+    return frame_from_arrow(spark, rows).coalesce(1).union(copies)
 
 
 def counted_requests(requests: Collection[Request]) -> pa.Table:
