@@ -12,10 +12,18 @@ _Number = TypeVar("_Number", int, float)
 
 
 class HasJson(Protocol):
-    """A command's result."""
+    """A command's result, or a part of one."""
 
     def to_json(self) -> Any:  # noqa: ANN401  (an object or a list)
-        """Return the command's `--json` document."""
+        """Return its form in the `--json` document."""
+
+
+def json_list(results: Iterable[HasJson]) -> list[Any]:
+    return [result.to_json() for result in results]
+
+
+def optional_json(result: HasJson | None) -> Any:  # noqa: ANN401  (as `to_json`)
+    return None if result is None else result.to_json()
 
 
 def group_by(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:

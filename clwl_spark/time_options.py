@@ -11,8 +11,8 @@ from clwl_spark.tables.days import from_local
 from clwl_spark.tables.timestamps import (
     FIRST,
     LAST,
-    format_timestamp,
     from_epoch_micros,
+    optional_timestamp,
     to_epoch_micros,
 )
 
@@ -124,7 +124,7 @@ class TimeSpan:
 
     def to_json(self) -> dict[str, str | None]:
         limits = {"since": self.since, "until": self.until}
-        return {x: format_timestamp(y) if y else None for x, y in limits.items()}
+        return {x: optional_timestamp(y) for x, y in limits.items()}
 
 
 ALL_TIME: Final = TimeSpan()

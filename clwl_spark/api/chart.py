@@ -7,6 +7,7 @@ import pandas as pd
 
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.rows import json_list
 from clwl_spark.tools.report.charts import read_charts
 from clwl_spark.tools.report.host_chart.drawing import draw_history
 from clwl_spark.tools.report.host_chart.summary import QueueHistory
@@ -31,7 +32,7 @@ class HostChart:
 
         Queue managers that chose alike share a row. The view `host_shares` keeps them apart.
         """
-        return pd.DataFrame([episode.to_json() for episode in self._history.all_episodes])
+        return pd.DataFrame(json_list(self._history.all_episodes))
 
     def __repr__(self) -> str:
         columns = ["host", "starts_at", "ends_at", "share", "arrived", "failed", "reason"]

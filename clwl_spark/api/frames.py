@@ -9,7 +9,7 @@ from clwl_spark.api.results import ROUTE
 from clwl_spark.cli.commands.snapshots import SnapshotList
 from clwl_spark.lakehouse.questions.asking import QueryAnswer
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
-from clwl_spark.rows import pick, without_keys
+from clwl_spark.rows import optional_json, pick, without_keys
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.separation.separation import Separation
@@ -73,7 +73,7 @@ def answer_frame(answer: QueryAnswer) -> pd.DataFrame:
         answers=question.answers,
         more=result.more,
         note=result.note or None,
-        period=result.period and result.period.to_json(),
+        period=optional_json(result.period),
     )
 
 

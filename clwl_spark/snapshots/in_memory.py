@@ -27,7 +27,7 @@ from clwl_spark.snapshots.table_source import MemoryTables, TableSource, with_sn
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import SNAPSHOTS, TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import format_micros, to_epoch_micros
 
 if TYPE_CHECKING:
     from clwl_spark.snapshots.from_frames import TableInput
@@ -100,7 +100,7 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
         return replace(empty, tables=tables)
     last_start = earlier.refs[-1].valid_from
     if valid_from is None or to_epoch_micros(valid_from) <= last_start:
-        shown = format_timestamp(from_epoch_micros(last_start))
+        shown = format_micros(last_start)
         raise UsageError(f"with `after`, specify a valid_from later than {shown}")
     if name in earlier.names:
         raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")

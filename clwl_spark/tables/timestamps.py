@@ -54,6 +54,18 @@ def format_micros(microseconds: int, precision: str = "auto") -> str:
     return format_timestamp(from_epoch_micros(microseconds), precision)
 
 
+def optional_epoch_micros(at: datetime | None) -> int | None:
+    return None if at is None else to_epoch_micros(at)
+
+
+def optional_datetime(microseconds: int | None) -> datetime | None:
+    return None if microseconds is None else from_epoch_micros(microseconds)
+
+
+def optional_timestamp(at: datetime | None, precision: str = "auto") -> str | None:
+    return None if at is None else format_timestamp(at, precision)
+
+
 FIRST: Final = to_epoch_micros(datetime.min.replace(tzinfo=UTC))
 LAST: Final = to_epoch_micros(datetime.max.replace(tzinfo=UTC))
 """The first microsecond of year 1 and the last of year 9999; Delta's tables have no others."""

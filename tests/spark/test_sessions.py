@@ -87,7 +87,7 @@ def test_only_the_files_of_a_period_count_towards_the_limit(spark, tmp_path):
     [
         (
             ["embedded_rows=0"],
-            "the command must read 1 rows, but the embedded_rows setting allows only 0",
+            "the command must read 1 row, but the embedded_rows setting allows only 0",
         ),
         (["engine=spark"], "engine spark was requested"),
     ],

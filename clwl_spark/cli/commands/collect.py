@@ -18,6 +18,7 @@ from clwl_spark.cli.base.options import Options, TableAccess, flag, switch
 from clwl_spark.cli.base.runner import Common, open_lake, open_screen, showing_progress
 from clwl_spark.cli.commands import ingest
 from clwl_spark.errors import GateError, UsageError
+from clwl_spark.rows import optional_json
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -179,7 +180,7 @@ class Collection:
             "snapshot_id": self.snapshot_id,
             "deleted_files": self.deleted_files,
             "unchanged": self.is_unchanged,
-            "ingest": self.ingest.to_json() if self.ingest else None,
+            "ingest": optional_json(self.ingest),
         }
 
 

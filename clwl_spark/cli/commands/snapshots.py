@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import Common, execute
+from clwl_spark.rows import json_list
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -47,7 +48,7 @@ class SnapshotList:
     stale: Sequence[StaleCause] = ()
 
     def to_json(self) -> dict[str, Any]:
-        return {"snapshots": [entry.to_json() for entry in self.snapshots]}
+        return {"snapshots": json_list(self.snapshots)}
 
 
 def run(context: Context, options: SnapshotsOptions) -> SnapshotList:

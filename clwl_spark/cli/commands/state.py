@@ -13,6 +13,7 @@ from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, s
 from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import json_list
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -85,7 +86,7 @@ class StateList:
     queue_managers: Sequence[QmgrStateSummary]
 
     def to_json(self) -> dict[str, Any]:
-        return {"lake": self.lake, "queue_managers": [x.to_json() for x in self.queue_managers]}
+        return {"lake": self.lake, "queue_managers": json_list(self.queue_managers)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +113,7 @@ class StateRepair:
     batches: Sequence[RepairedBatch]
 
     def to_json(self) -> dict[str, Any]:
-        return {"lake": self.lake, "repaired": [x.to_json() for x in self.batches]}
+        return {"lake": self.lake, "repaired": json_list(self.batches)}
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,8 +44,9 @@ from clwl_spark.tables.hops import AT_QMGR, DISPOSITION
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import (
     SECOND,
-    format_timestamp,
-    from_epoch_micros,
+    optional_datetime,
+    optional_epoch_micros,
+    optional_timestamp,
     to_epoch_micros,
 )
 from clwl_spark.time_options import ALL_TIME
@@ -127,7 +128,7 @@ class Basis:
 
 
 def _format_time(micros: int | None) -> str | None:
-    return None if micros is None else format_timestamp(from_epoch_micros(micros), "seconds")
+    return optional_timestamp(optional_datetime(micros), "seconds")
 
 
 def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) -> Basis | None:
@@ -167,7 +168,7 @@ def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
     """Return the time of the last stored scrape of channel status up to a put; None if none is."""
     earlier = (times[: bisect_right(times, last_put)] for times in scrape_times(lake).values())
     last = max((times[-1] for times in earlier if times), default=None)
-    return to_epoch_micros(last) if last else None
+    return optional_epoch_micros(last)
 
 
 def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | None:

@@ -121,7 +121,7 @@ from clwl_spark.tables.counts import (
 )
 from clwl_spark.tables.hops import ENDING_ID, HOP
 from clwl_spark.tables.loading import AT
-from clwl_spark.tables.timestamps import DAY, FIRST, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, FIRST, format_micros
 
 Announce = Callable[[TimeRanges], object]
 
@@ -370,7 +370,7 @@ def _reconcile(
     if overdrawn_times(lake, replaced | overdrawn):
         raise LakeStateError(
             f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --from "
-            f"{format_timestamp(from_epoch_micros(overdrawn.start))}` to route them again"
+            f"{format_micros(overdrawn.start)}` to route them again"
         )
     return changed
 

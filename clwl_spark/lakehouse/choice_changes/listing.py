@@ -29,7 +29,12 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    format_timestamp,
+    from_epoch_micros,
+    optional_timestamp,
+    to_epoch_micros,
+)
 
 _CHOICES: Final = """
 SELECT
@@ -112,7 +117,7 @@ class ChoiceChange:
         del document["column"]
         return document | {
             "at": format_timestamp(self.at),
-            "until": format_timestamp(self.until) if self.until else None,
+            "until": optional_timestamp(self.until),
             "is_undone": self.is_undone,
             "text": self.sentence,
         }

@@ -21,7 +21,12 @@ from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, OUTCOME_HOP
 from clwl_spark.tables.hops import HOP
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    format_timestamp,
+    optional_datetime,
+    optional_timestamp,
+    to_epoch_micros,
+)
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 
@@ -60,8 +65,8 @@ class CoveredPeriod:
     def to_json(self) -> dict[str, str | None]:
         """Return the value of a document's key `period`."""
         document = self.span.to_json() | {
-            "first_put": format_timestamp(self.first_put) if self.first_put else None,
-            "last_put": format_timestamp(self.last_put) if self.last_put else None,
+            "first_put": optional_timestamp(self.first_put),
+            "last_put": optional_timestamp(self.last_put),
         }
         if self.estimated_under:
             document["estimated_under"] = self.estimated_under
@@ -95,7 +100,7 @@ def period_of(rows: DataFrame, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
     period that was requested.
     """
     (times,) = rows.agg(F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT))).collect()
-    first, last = (None if micros is None else from_epoch_micros(micros) for micros in times)
+    first, last = (optional_datetime(micros) for micros in times)
     return CoveredPeriod(span, first, last)
 
 
@@ -103,7 +108,7 @@ def period_of_totals(totals: pa.Table, span: TimeSpan = ALL_TIME) -> CoveredPeri
     """Return the period of the outcomes in `Counts.totals`, without a query."""
     outcomes = totals.filter(pc.equal(totals[HOP], OUTCOME_HOP))
     times = (pc.min(outcomes[FIRST_PUT]).as_py(), pc.max(outcomes[LAST_PUT]).as_py())
-    first, last = (None if micros is None else from_epoch_micros(micros) for micros in times)
+    first, last = (optional_datetime(micros) for micros in times)
     return CoveredPeriod(span, first, last)
 
 

@@ -20,11 +20,7 @@ from clwl_spark.errors import IngestError, LakeStateError, first_names
 from clwl_spark.lakehouse.ingest.stored_status import KeptStatus
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import QmgrCapture
-from clwl_spark.lakehouse.stored_snapshots.capture_time import (
-    Start,
-    files_time,
-    usable_start,
-)
+from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, files_time, usable_start
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes, find_fact_times
 from clwl_spark.lakehouse.stored_snapshots.listing import derived_snapshots, has_base_changed
 from clwl_spark.lakehouse.stored_snapshots.write import (
@@ -39,7 +35,7 @@ from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import UNKNOWN_ATTRIBUTE, PassedOver, Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row, without_keys
+from clwl_spark.rows import Row, json_list, without_keys
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -197,7 +193,7 @@ class IngestSummary:
             "for_everybody": dict(self.for_everybody),
             "disagreements": [asdict(conflict) for conflict in self.disagreements],
             "notes": list(self.notes),
-            "captures": [capture.to_json() for capture in self.captures],
+            "captures": json_list(self.captures),
             "earlier_snapshots": list(self.earlier_snapshots),
         }
 

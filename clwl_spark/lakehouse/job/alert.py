@@ -14,7 +14,7 @@ import structlog
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, optional_json
 from clwl_spark.spark.filesystem.locations import without_secrets
 
 # Chat and paging services limit a message's size. The full lists are in --json and in the lake.
@@ -81,7 +81,7 @@ def alert_of_validation(command: str, lake: str, report: ValidationReport) -> No
     alert = Alert(
         verdict=None,
         verdict_text=f"{report.subject} did not pass the gates {names}.",
-        period=report.period.to_json() if report.period else None,
+        period=optional_json(report.period),
         failed_gates=failed_gates,
     )
     _send(

@@ -14,6 +14,7 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.stored import refresh_doubts, store_doubts
 from clwl_spark.lakehouse.views.stored import update_stored_views
+from clwl_spark.rows import json_list, optional_json
 from clwl_spark.tables import (
     CAPTURE_TIMES,
     CONFIG_EVENTS,
@@ -27,7 +28,7 @@ from clwl_spark.tables import (
     TABLE_CAPTURES,
 )
 from clwl_spark.tables.backlogs import HELD_PATHS
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import optional_datetime, optional_timestamp
 from clwl_spark.time_options import TimeSpan
 
 _READ_WHOLE: Final = (
@@ -59,7 +60,7 @@ class RestateResult:
         """The put time from which messages are routed again; None if all or none of them are."""
         period = self.restatement.period
         start = None if period is None else period.start
-        return None if start is None else format_timestamp(from_epoch_micros(start))
+        return optional_timestamp(optional_datetime(start))
 
     def to_json(self) -> dict[str, Any]:
         """Return why and from when messages were routed again, for `clwl restate --json`."""
@@ -69,10 +70,10 @@ class RestateResult:
             "dry_run": self.dry_run,
             "needed": done.period is not None,
             "from": self.since,
-            "causes": [cause.to_json() for cause in done.causes],
+            "causes": json_list(done.causes),
             "messages": done.messages,
             "new_messages": done.new_messages,
-            "run": done.summary and done.summary.to_json(),
+            "run": optional_json(done.summary),
         }
 
 

@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.validate.new_warnings import NewWarning
 from clwl_spark.lakehouse.validate.results import ValidationReport
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import json_list, optional_json
 from clwl_spark.spark.filesystem.locations import Location
 
 
@@ -99,11 +100,11 @@ class DailyResult:
         return {
             **self.puts.to_json(),
             "causes": self.causes.to_json()["rows"] if self.causes else [],
-            "failures": [failure.to_json() for failure in self.failures],
+            "failures": json_list(self.failures),
             "outages": self.outages.to_json()["rows"] if self.outages else [],
-            **{name: step.to_json() if step else None for name, step in steps.items()},
+            **{name: optional_json(step) for name, step in steps.items()},
             "new_warnings": [warning._asdict() for warning in self.new_warnings],
-            "choice_changes": [change.to_json() for change in self.choice_changes],
+            "choice_changes": json_list(self.choice_changes),
             "omits_changes": self.omits_changes,
             "report": self.report and str(self.report),
         }

@@ -53,6 +53,7 @@ from clwl_spark.lakehouse.validate.gx_project import GxProject
 from clwl_spark.lakehouse.views.stored import update_stored_views
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.options import RouteOptions, route_options
+from clwl_spark.rows import json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
@@ -93,7 +94,7 @@ class RouteResult:
             **self.summary.to_json(),
             **self.whole_lake,
             "quarantined": [snapshot._asdict() for snapshot in self.quarantined],
-            "stale": [cause.to_json() for cause in self.stale],
+            "stale": json_list(self.stale),
         }
 
 
@@ -236,7 +237,7 @@ def summarize_lake(context: Context, *, with_hops: bool) -> dict[str, Any]:
     return {
         **document,
         **verdict.to_json(),
-        "doubts": [doubt.to_json() for doubt in account.doubts],
+        "doubts": json_list(account.doubts),
         "rejections": dict(account.rejections.by_error),
     }
 

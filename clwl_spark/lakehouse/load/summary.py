@@ -12,7 +12,7 @@ from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.tables.puts.mapping import FieldMapping
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import optional_timestamp
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,8 +110,8 @@ class LoadSummary:
             "put_seq_reused": self.reused,
             "put_seq_restarted": [*self.renumbered],
             "loads": dict(self.loads),
-            "from": self.first and format_timestamp(self.first),
-            "to": self.last and format_timestamp(self.last),
+            "from": optional_timestamp(self.first),
+            "to": optional_timestamp(self.last),
             "order_guessed": self.guessed,
             "late": self.late,
             "repeated": self.trace.repeated,

@@ -7,6 +7,7 @@ from typing import Any
 from clwl_spark.lakehouse.questions.running import QueryResult
 from clwl_spark.lakehouse.questions.sql import Question
 from clwl_spark.lakehouse.views.definitions import View, required_tables, required_views
+from clwl_spark.rows import json_list, optional_json
 from clwl_spark.tables.timestamps import format_timestamp
 
 
@@ -21,8 +22,8 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
         "rows": rows,
         "more": answer.more,
         "note": answer.note or None,
-        "doubts": [doubt.to_json() for doubt in answer.doubts],
-        "period": answer.period and answer.period.to_json(),
+        "doubts": json_list(answer.doubts),
+        "period": optional_json(answer.period),
     }
 
 

@@ -67,15 +67,7 @@ from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
 from clwl_spark.logs import OnProgress
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.tables import (
-    DATA_CHANGES,
-    HOPS,
-    LOADS,
-    MESSAGES,
-    OUTCOMES,
-    RUNS,
-    loading,
-)
+from clwl_spark.tables import DATA_CHANGES, HOPS, LOADS, MESSAGES, OUTCOMES, RUNS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.portable import make_valid_utf8
@@ -85,6 +77,7 @@ from clwl_spark.tables.timestamps import (
     FIRST,
     LAST,
     WRONG_CLOCK,
+    format_micros,
     format_timestamp,
     from_epoch_micros,
     to_epoch_micros,
@@ -542,7 +535,7 @@ def _before_horizon_error(time: int, oldest: datetime, reason: str) -> LakeState
     """
     why = f" ({reason})" if reason else ""
     return LakeStateError(
-        f"cannot restate from {format_timestamp(from_epoch_micros(time))}{why}: that needs "
+        f"cannot restate from {format_micros(time)}{why}: that needs "
         f"messages from before the lake's horizon, {format_timestamp(oldest)}, which were expired "
         "or deleted. Specify a later time with --from, or load all the messages into a new lake"
     )

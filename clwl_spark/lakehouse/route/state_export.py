@@ -33,6 +33,7 @@ from clwl_spark.lakehouse.runs.state import (
 )
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.rules import ANY, NEWEST, Semantics, SemanticsOptions
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.state import (
     Forwarded,
     RoutingState,
@@ -45,7 +46,7 @@ from clwl_spark.routing.stored_bindings import StoredBindings
 from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.tables import BALANCE_HISTORY, ROUTER_MEMORY, SAVED_STATES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import from_epoch_micros, optional_timestamp
 
 _NEVER: Final = RoutingState().highest_put_seq
 
@@ -79,8 +80,8 @@ class QmgrStateSummary:
         """Return a queue manager's routing state summary for `clwl state --json`."""
         return {
             **asdict(self),
-            "oldest": self.oldest and format_timestamp(self.oldest),
-            "newest": self.newest and format_timestamp(self.newest),
+            "oldest": optional_timestamp(self.oldest),
+            "newest": optional_timestamp(self.newest),
             "brought": list(self.brought),
         }
 
@@ -293,7 +294,7 @@ def _require_never_routed(
     """
     if last is not None or before:
         raise LakeStateError(
-            f"lake {lake.root} has routing state for {len(before)} queue managers "
+            f"lake {lake.root} has routing state for {counted(len(before), 'queue manager')} "
             "already: use --replace to overwrite it, or import into a lake that was "
             "never routed"
         )

@@ -13,7 +13,7 @@ from pyspark.sql import functions as F
 from clwl_spark.tables import HOPS, MESSAGES, OBSERVED_ROUTES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_MESSAGES, RECORDED_RESULTS
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import format_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 OneOf = Callable[[str, Sequence[str]], str]
@@ -163,7 +163,7 @@ def _is_later(rows: pa.RecordBatch, positions: Sequence[tuple[str, int]]) -> pa.
 
 def time_literal(microseconds: int) -> str:
     """Format epoch microseconds as a UTC timestamp literal for Spark's and delta-rs' SQL."""
-    return f"'{format_timestamp(from_epoch_micros(microseconds))}'"
+    return f"'{format_micros(microseconds)}'"
 
 
 def _join_with_or(conditions: Sequence[str]) -> str:

@@ -40,6 +40,7 @@ from clwl_spark.lakehouse.store.protocol import (
 )
 from clwl_spark.lakehouse.store.spark_tables import require_permanent_catalog
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.settings import SERVERLESS, Settings
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import limit_to_serverless
@@ -142,8 +143,8 @@ def _try_embedded(
     reason = survey.reason
     if not reason and survey.rows > settings.embedded_rows:
         reason = (
-            f"the command must read {survey.rows:,} rows, but the embedded_rows setting allows "
-            f"only {settings.embedded_rows:,}"
+            f"the command must read {counted(survey.rows, 'row')}, but the embedded_rows setting "
+            f"allows only {settings.embedded_rows:,}"
         )
     return EngineChoice(Engine.EMBEDDED, reason, survey.rows)
 

@@ -14,7 +14,7 @@ from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CAPTURE_LOG, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import format_timestamp, optional_timestamp
 
 
 class CaptureState(StrEnum):
@@ -132,7 +132,7 @@ class QmgrCapture:
         return {
             "qmgr": self.qmgr,
             "state": self.state.value,
-            "captured_at": self.captured_at and format_timestamp(self.captured_at),
+            "captured_at": optional_timestamp(self.captured_at),
             "kept_from": self.kept_from,
             "file": self.file,
         }

@@ -30,7 +30,7 @@ from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES,
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import SNAPSHOT_LOADED_AT
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import optional_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
 
 _ROWS_GAINED: Final = {ADDED: 1, REMOVED: -1}
@@ -63,13 +63,13 @@ class SnapshotEntry:
         """Return one snapshot's status, source and row counts for `clwl snapshots --json`."""
         return {
             "snapshot_id": self.snapshot_id,
-            "valid_from": self.valid_from and format_timestamp(self.valid_from),
+            "valid_from": optional_timestamp(self.valid_from),
             "status": self.status,
             "being_written": self.being_written,
             "source": self.source,
             "base": self.base,
             "base_changed": self.base_changed,
-            "loaded_at": self.loaded_at and format_timestamp(self.loaded_at),
+            "loaded_at": optional_timestamp(self.loaded_at),
             "rows": self.rows,
             "replaced_by": self.replaced_by,
         }

@@ -10,6 +10,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.validate.suites import ExpectationWords
+from clwl_spark.mq.text.plurals import plural
 from clwl_spark.rows import Row
 
 
@@ -57,7 +58,7 @@ def unexpected_rows(expectation: ExpectationWords, table: pa.Table) -> Iterator[
     arguments = {**expectation.arguments}
     if expectation.expect == "expect_table_row_count_to_be_between":
         if _is_out_of_bounds(pa.array([table.num_rows]), **arguments)[0].as_py():
-            yield {"detail": f"{table.num_rows} rows"}
+            yield {"detail": f"{table.num_rows} {plural(table.num_rows, 'row')}"}
     elif expectation.expect == "expect_compound_columns_to_be_unique":
         yield from _duplicate_keys(table, **arguments)
     else:

@@ -33,6 +33,7 @@ from clwl_spark.lakehouse.validate.row_matching import (
     rows_not_in,
 )
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Disposition, End, ObjectType
 from clwl_spark.routing.links.legs import NO_STATUS
 from clwl_spark.routing.results.answers import decode_dictionaries, possible_answers
@@ -103,9 +104,10 @@ class BatchComparison:
             return
         skipped = self.batch.facts.routed_rows - self._checkable_rows.count()
         if skipped:
+            their = plural(skipped, "its", "their")
             yield (
-                f"{ROUTES_GATE} skipped {skipped:,} hops, because their first put or their binding "
-                "is not known. Pass the messages and the state that cw.route had."
+                f"{ROUTES_GATE} skipped {counted(skipped, 'hop')}, because {their} first put or "
+                f"{their} binding is not known. Pass the messages and the state that cw.route had."
             )
 
     def _doubts(self) -> list[Example]:

@@ -43,6 +43,7 @@ from clwl_spark.lakehouse.validate.traffic import ReadTable
 from clwl_spark.lakehouse.validate.views import PathTables
 from clwl_spark.lakehouse.views.definitions import required_tables
 from clwl_spark.lakehouse.views.frames import open_views
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
@@ -149,8 +150,10 @@ class Coverage:
         if self.paths and frames.keys() & PATH_TABLE_COLUMNS and self.paths.missing:
             yield _BlindSpot(_Effect.ERROR, self.paths.missing)
         if _needs_later_hops(gate) and self._not_followed:
+            messages = counted(self._not_followed, "message was", "messages were")
+            paths = plural(self._not_followed, "its path", "their paths")
             why = (
-                f"{self._not_followed:,} messages were not followed to the end of their paths. "
+                f"{messages} not followed to the end of {paths}. "
                 f"Use `clwl route --hops {DAILY_HOPS}`, or pass all rows of "
                 f"cw.route(..., hops={DAILY_HOPS})"
             )

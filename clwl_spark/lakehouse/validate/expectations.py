@@ -44,6 +44,7 @@ from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateRe
 from clwl_spark.lakehouse.validate.scopes import LAKE_VIEWS, WITH_UNKNOWN_COLUMNS, require_column
 from clwl_spark.lakehouse.validate.suites import Expectation, gate_result
 from clwl_spark.lakehouse.validate.views import to_nullable_pandas
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import Row, group_by, only_keys, without_nulls
 
 TYPE_ARGUMENTS: Final = {
@@ -496,7 +497,8 @@ def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) 
     unexpected = result.get("unexpected_count")
     failing_groups = details.get(message_shares.FAILING_GROUPS)
     if failing_groups:
-        share = f"{unexpected:,} of {checked:,} messages, or {result['unexpected_percent']:.3g}%"
+        percent = result["unexpected_percent"]
+        share = f"{unexpected:,} of {counted(checked, 'message')}, or {percent:.3g}%"
         first, *others = _failing_rows(validation, (*keys, message_shares.WEIGHT))
         first = {**first, "detail": f"{first['detail']} (in total {share})"}
         return GateFinding(failing_groups, (first, *others), checked)

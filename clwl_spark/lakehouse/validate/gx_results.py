@@ -32,7 +32,7 @@ from clwl_spark.lakehouse.validate.results import (
     sort_by_urgency,
 )
 from clwl_spark.lakehouse.validate.suites import Gate, Gates, SqlRule
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import optional_json, without_empty
 
 RUN_NAME: Final = "clwl"
 BATCH: Final = "rows"
@@ -192,7 +192,7 @@ def _validation(
         "validation_id": report.validation_id,
         "subject": report.subject,
         "status": report.status,
-        "period": report.period and report.period.to_json(),
+        "period": optional_json(report.period),
         "skipped": list(report.skipped),
         "notes": list(report.notes),
     }

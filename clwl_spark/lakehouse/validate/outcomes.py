@@ -50,6 +50,7 @@ from clwl_spark.lakehouse.validate.replanned import IS_TURN, ReplannedHops, lack
 from clwl_spark.lakehouse.validate.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, RouteSource, Via
 from clwl_spark.routing.plans.classes import RENAMED
+from clwl_spark.rows import json_list
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import with_clwlmruc
 from clwl_spark.spark.conf import broadcast
@@ -100,7 +101,7 @@ def outcome_tables(
             for cause in stale_causes(replace(lake, span=ALL_TIME))
             if not until or cause.since < until
         ]
-        doubts = [doubt.to_json() for doubt in stored_doubts(lake)]
+        doubts = json_list(stored_doubts(lake))
     counts = counts or Counts.of_detail(Lake.of(lake))
     later_counts = _later_counts(counts)
 

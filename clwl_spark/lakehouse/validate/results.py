@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.routing.paths.findings import Finding
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.tables.timestamps import format_timestamp
 
 KEPT_ROWS: Final = 1_000
@@ -215,13 +215,13 @@ class ValidationReport:
             "warnings": len(self.having(GateVerdict.FAILED, Severity.WARN)),
             "not_evaluated": len(self.broken),
             "skipped": list(self.skipped),
-            "period": self.period and self.period.to_json(),
+            "period": optional_json(self.period),
             "arrivals": self.arrivals and asdict(self.arrivals),
             "notes": list(self.notes),
-            "causes": [cause.to_json() for cause in self.causes],
-            "results": [result.to_json() for result in sort_by_urgency(self.results)],
+            "causes": json_list(self.causes),
+            "results": json_list(sort_by_urgency(self.results)),
             "reused_from": self.reused_from,
-            "others": [report.to_json() for report in self.others],
+            "others": json_list(self.others),
         }
 
 

@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.validate.validate import (
     run_gates_on_batch,
     run_snapshot_gates,
 )
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing.router import Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -120,8 +121,9 @@ def assess_batch(report: ValidationReport) -> Assessment:
     """Return the daily job's verdict on a checked batch: whether its messages arrive."""
     arrivals = report.arrivals
     if arrivals and arrivals.not_arrived:
-        amount = f"{arrivals.not_arrived:,.0f} of {arrivals.messages:,.0f}"
-        return Assessment(Verdict.HARM, f"{amount} messages do not arrive.")
+        amount = f"{arrivals.not_arrived:,.0f} of {counted(arrivals.messages, 'message')}"
+        verb = plural(round(arrivals.messages), "does", "do")
+        return Assessment(Verdict.HARM, f"{amount} {verb} not arrive.")
     if report.failed or report.broken or report.doubts:
         why = report.doubts[0] if report.doubts else "the results did not pass their gates"
         return Assessment(Verdict.UNKNOWN, f"{why}.")
@@ -132,7 +134,8 @@ def assess_batch(report: ValidationReport) -> Assessment:
         return Assessment(Verdict.UNKNOWN, "no message ends in these results.")
     if arrivals.unknown or FOLLOWED_GATE in warnings:
         return Assessment(Verdict.UNKNOWN, "cannot confirm that all messages arrive.")
-    return Assessment(Verdict.OK, f"none of {arrivals.messages:,.0f} messages fails to arrive.")
+    messages = counted(arrivals.messages, "message")
+    return Assessment(Verdict.OK, f"none of {messages} fails to arrive.")
 
 
 def _typed_results(rows: object) -> DataFrame:

@@ -105,7 +105,7 @@ from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
-from clwl_spark.tables.timestamps import DAY, from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, optional_datetime
 from clwl_spark.time_options import TimeSpan
 
 _ARRIVED: Final = "outcomes.arrived"
@@ -513,7 +513,7 @@ def _run_outcome_gates(
 def _period_of(times: pa.Table, span: TimeSpan) -> CoveredPeriod:
     """Return the period from the first to the last put in rows with `TOTAL_TIMES`."""
     extremes = (pc.min(times[FIRST_PUT]).as_py(), pc.max(times[LAST_PUT]).as_py())
-    first, last = (None if micros is None else from_epoch_micros(micros) for micros in extremes)
+    first, last = (optional_datetime(micros) for micros in extremes)
     return CoveredPeriod(span, first, last)
 
 

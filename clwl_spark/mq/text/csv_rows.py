@@ -16,6 +16,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.csv
 
+from clwl_spark.mq.text.plurals import counted
+
 HEADER_BYTES: Final = 1 << 20
 """The header is within this many bytes of the start."""
 MAX_CELLS: Final = 16_384
@@ -247,7 +249,8 @@ class CsvReader:
             else:
                 record = match["text"].decode(errors="replace")
                 if not NO_CELLS.fullmatch(record):
-                    why = f"the row has {len(cells)} fields, but the header has {len(self._names)}"
+                    fields = counted(len(cells), "field")
+                    why = f"the row has {fields}, but the header has {len(self._names)}"
                     self._on_reject(self._line, record, UNCLOSED if has_open_quote else why)
             self._line += _line_count(match.group())
             offset = match.end()

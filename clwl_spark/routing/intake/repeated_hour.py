@@ -13,7 +13,7 @@ from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, format_micros, from_epoch_micros
 
 
 def repeated_hour_doubts(
@@ -37,7 +37,7 @@ def repeated_hour_doubts(
         count = puts.where(spans_change).count()
         # A new snapshot need not differ from the one before it.
         if count and not diff_frame(source, before.snapshot_id, after.snapshot_id).isEmpty():
-            time = format_timestamp(from_epoch_micros(change), "seconds")
+            time = format_micros(change, "seconds")
             doubt = (
                 f"{count:,} put(s) may be an hour later, because the clocks went back, and a "
                 f"definition or status changed at {time}. Pass their times in UTC or with offsets"

@@ -18,7 +18,7 @@ from clwl_spark.routing.paths.verdicts import (
     describe_assumptions,
     describe_unread,
 )
-from clwl_spark.rows import Row, without_keys
+from clwl_spark.rows import Row, json_list, without_keys
 from clwl_spark.tables import columns as c
 
 SHARE_TOLERANCE: Final = 1e-9
@@ -358,10 +358,10 @@ class FlowComparison:
                 {"disposition": disposition.value, "before": before, "after": after}
                 for disposition, (before, after) in self.totals().items()
             ],
-            "new_harm": [impact.to_json() for impact in self.new_harm],
-            "unknowns": [impact.to_json() for impact in self.unknowns],
-            "old_problems": [impact.to_json() for impact in self.old_problems],
-            "repaired": [impact.to_json() for impact in self.repaired],
+            "new_harm": json_list(self.new_harm),
+            "unknowns": json_list(self.unknowns),
+            "old_problems": json_list(self.old_problems),
+            "repaired": json_list(self.repaired),
         }
 
 

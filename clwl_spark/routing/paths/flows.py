@@ -28,7 +28,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.routing.paths.queues import as_nonpersistent, channel_fallback
 from clwl_spark.routing.paths.visits import SHARE_DECIMALS, Loop, walk_hops
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 
 Endings = Mapping[Ending, float]
 
@@ -132,7 +132,7 @@ class Flow:
             "dispositions": [
                 {**ending.to_json(), "share": share} for ending, share in self.ranked()
             ],
-            "doubts": [doubt.to_json() for doubt in doubts],
+            "doubts": json_list(doubts),
         }
 
 

@@ -10,7 +10,9 @@ from pathlib import PurePath
 from typing import Any, Final
 from xml.etree import ElementTree as ET
 
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.rows import json_list
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.assertions.model import Assertion, statement_text
 
@@ -60,10 +62,10 @@ class AssertionResult:
         if self.cases == 1:
             return f"{self.worst.found} when {self.worst.case}"
         cases = f"{self.cases:,} cases"
-        counted = (
+        tally = (
             f"fails in {len(self.failing):,} of {cases}" if self.failing else f"all {cases} pass"
         )
-        return f"{self.worst.found} when {self.worst.case} ({counted}; this is the worst)"
+        return f"{self.worst.found} when {self.worst.case} ({tally}; this is the worst)"
 
     def case_lines(self, most: int) -> tuple[list[str], int]:
         """Return a line for each of the first failing cases, and the number of the others."""
@@ -128,7 +130,7 @@ class AssertionReport:
             "passed": len(self.having(AssertionVerdict.PASSED)),
             "failed": len(self.having(AssertionVerdict.FAILED)),
             "errors": len(self.having(AssertionVerdict.ERROR)),
-            "results": [result.to_json() for result in self.results],
+            "results": json_list(self.results),
         }
 
 
@@ -202,7 +204,7 @@ def _failure_details(result: AssertionResult) -> str:
     lines += [f"found:     {result.said}"]
     listed, more = result.case_lines(_MAX_LISTED_CASES)
     lines += listed
-    lines += [f"and {more:,} more cases"] if more else []
+    lines += [f"and {counted(more, 'more case')}"] if more else []
     return "\n".join(lines)
 
 

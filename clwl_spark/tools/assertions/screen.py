@@ -6,6 +6,7 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tools.assertions.model import statement_text
 from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult, AssertionVerdict
 
@@ -19,9 +20,8 @@ _STYLES: Final = {
 
 def assertions_headline(report: AssertionReport) -> str:
     """Return a sentence on how many assertions passed, failed or were not evaluated."""
-    clauses = [
-        f"{len(report.having(AssertionVerdict.PASSED))} of {len(report.results)} assertions passed"
-    ]
+    passed = len(report.having(AssertionVerdict.PASSED))
+    clauses = [f"{passed:,} of {counted(len(report.results), 'assertion')} passed"]
     for verdict, label in (
         (AssertionVerdict.FAILED, "failed"),
         (AssertionVerdict.ERROR, "not evaluated"),
@@ -69,5 +69,5 @@ def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
     listed, more = result.case_lines(_MAX_CASES)
     parts += [Text(f"  {line}") for line in listed]
     if more:
-        parts.append(Text(f"  and {more:,} more cases (use --json to list all)", "dim"))
+        parts.append(Text(f"  and {counted(more, 'more case')} (use --json to list all)", "dim"))
     return parts

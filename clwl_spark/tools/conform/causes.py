@@ -22,7 +22,7 @@ from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import OUTCOMES, ROUTE_CANDIDATES, ROUTE_PLANS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_micros
 from clwl_spark.tools.conform.choices import Plan
 from clwl_spark.tools.conform.match import FIRST_SEQ, HAS_MOVED, RECORD_COUNT, SEEN
 from clwl_spark.tools.conform.model import Conformity, Difference, Disagreement
@@ -231,20 +231,21 @@ def verdict_summary(conformity: Conformity) -> str:
     counts = Counter(share["verdict"] for share in conformity.shares)
     shares = ", ".join(f"{each} ({counts[each]:,})" for each in ShareVerdict if each in counts)
     return (
-        f"{conformity.verdict.upper()}: of {conformity.compared:,} messages, {invalid:,} had a "
-        f"route or result that the rules exclude, and {moved:,} left a bound route."
-        + (f" Shares: {shares}." if shares else "")
+        f"{conformity.verdict.upper()}: of {counted(conformity.compared, 'message')}, "
+        f"{invalid:,} had a route or result that the rules exclude, and {moved:,} left a bound "
+        "route." + (f" Shares: {shares}." if shares else "")
     )
 
 
 def conformity_summary(conformity: Conformity) -> str:
     """Return one sentence on how many messages took the very route that the simulation chose."""
     if not conformity.seen:
-        return f"no records of individual messages; {len(conformity.counts):,} channel counts"
+        counts = counted(len(conformity.counts), "channel count")
+        return f"no records of individual messages; {counts}"
     return (
-        f"{conformity.agree:,} of {conformity.compared:,} messages took the same turn as in the "
-        f"simulation{_agreement_percent(conformity)}; {conformity.seen:,} records read. A low "
-        "figure is normal, because MQ's own messages take turns too."
+        f"{conformity.agree:,} of {counted(conformity.compared, 'message')} took the same turn as "
+        f"in the simulation{_agreement_percent(conformity)}; {counted(conformity.seen, 'record')} "
+        "read. A low figure is normal, because MQ's own messages take turns too."
     )
 
 
@@ -399,7 +400,7 @@ def _status_events(
     for row in _events_of_channels(lake, channels).collect():
         details = row.asDict()
         qmgr = details.pop(c.QMGR)
-        at = format_timestamp(from_epoch_micros(details.pop("micros")))
+        at = format_micros(details.pop("micros"))
         put = put_times[qmgr]
         if put is None or abs(datetime.fromisoformat(at) - datetime.fromisoformat(put)) <= _NEAR:
             by_qmgr.setdefault(qmgr, []).append({AT: at, **details})

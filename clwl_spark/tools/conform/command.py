@@ -12,6 +12,7 @@ from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import Common, open_lake, print_result, showing_progress
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
+from clwl_spark.mq.text.plurals import counted
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -174,7 +175,7 @@ def main(common: Common, options: ConformOptions) -> int:
     if result.failed:
         agree, compared = result.conformity.conforming, result.conformity.compared
         share = (
-            f"{agree:,} of {compared:,} messages fit the prediction"
+            f"{agree:,} of {counted(compared, 'message')} fit the prediction"
             if compared
             else "no messages could be compared"
         )

@@ -13,12 +13,12 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import optional_datetime, optional_timestamp
 from clwl_spark.tools.conform.causes import (
     route_differences,
     share_difference,
@@ -183,7 +183,7 @@ class _RouteComparison:
             not_compared=_count_skip_reasons(self._selected, self._count_without_message),
             first_disagreements=with_context(self._lake, disagreements),
             differences=differences,
-            shares=[split.to_json() for split in splits],
+            shares=json_list(splits),
             suspect=suspect,
             undecided=undecided,
             may_hide_fault=any(split.may_hide_fault for split in splits),
@@ -383,7 +383,7 @@ def _disagreement(row: Row) -> Disagreement:
     return Disagreement(
         qmgr=row[c.QMGR],
         put_seq=row[FIRST_SEQ],
-        put_time=None if at is None else format_timestamp(from_epoch_micros(at)),
+        put_time=optional_timestamp(optional_datetime(at)),
         object_name=row[c.OBJECT_NAME],
         predicted={name: row[name] for name in ROUTE_FIELDS},
         seen={name: row[f"seen_{name}"] for name in ROUTE_FIELDS},

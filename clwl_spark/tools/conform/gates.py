@@ -26,7 +26,7 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import to_epoch_micros
+from clwl_spark.tables.timestamps import optional_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME
 from clwl_spark.tools.conform.conform import conform
 from clwl_spark.tools.conform.match import RecordFilter
@@ -122,7 +122,7 @@ def _compare_routes(lake: Lake) -> Conformity:
     lake.expect(OUTCOMES.name)
     # Earlier puts explain the turns and bindings, so only the records are limited to the period.
     records = RecordFilter(
-        since=to_epoch_micros(lake.span.since) if lake.span.since else None,
+        since=optional_epoch_micros(lake.span.since),
         until=to_epoch_micros(lake.span.until) - 1 if lake.span.until else None,
     )
     # The gates need only the counts, so no disagreement is explained.

@@ -5,7 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 
 from clwl_spark.checks.splits import ShareVerdict
-from clwl_spark.rows import Row
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.rows import Row, json_list
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,9 +139,9 @@ class Conformity:
         if not proven / self.compared < least <= self.conforming / self.compared:
             return []
         note = (
-            f"An agreement of {least:g} is not proven: {self.undecided:,} of {self.compared:,} "
-            "messages took another valid route than predicted, and the records cannot confirm "
-            "their shares. Compare a longer period"
+            f"An agreement of {least:g} is not proven: {self.undecided:,} of "
+            f"{counted(self.compared, 'message')} took another valid route than predicted, and the "
+            "records cannot confirm their shares. Compare a longer period"
         )
         return [note]
 
@@ -178,8 +179,8 @@ class Conformity:
         )  # fmt: skip
         return {
             **{name: getattr(self, name) for name in names},
-            "first_disagreements": [first.to_json() for first in self.first_disagreements],
-            "differences": [difference.to_json() for difference in self.differences],
+            "first_disagreements": json_list(self.first_disagreements),
+            "differences": json_list(self.differences),
             "shares": list(self.shares),
             "counts": list(self.counts),
             "start": self.start,

@@ -14,6 +14,7 @@ from clwl_spark.cli.base.runner import Common, collector_paused, execute
 from clwl_spark.cli.commands import ingest
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
+from clwl_spark.rows import json_list
 from clwl_spark.spark.filesystem.locations import Location, local_path
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ class DemoResult:
                 "snapshot_id": demo.NIGHT,
                 "status": SnapshotStatus.QUARANTINED.value,
                 "used": errors.used if errors else None,
-                "failed": [x.to_json() for x in errors.results] if errors else [],
+                "failed": json_list(errors.results) if errors else [],
             },
             "report": None if self.report is None else str(self.report),
             "seconds": self.seconds,

@@ -20,7 +20,7 @@ from clwl_spark.mq.evidence.catalog import client_cause, fill_template, reason_c
 from clwl_spark.mq.evidence.error_logs import ErrorLogs
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
-from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.routing.paths.model import Ending, Put
@@ -243,12 +243,12 @@ def _describe_failed_put(failure: Failure, code: int) -> str:
     """Return the sentence that says how many messages were refused or dead-lettered, and why."""
     put = failure.put
     reason = reason_code(code)
-    is_one = failure.messages == 1
     # Without a dead-letter queue in the failure, the put was refused to the application.
     if failure.queue is None:
-        count = "A put" if is_one else f"{failure.messages:,} puts"
+        count = "A put" if failure.messages == 1 else f"{failure.messages:,} puts"
         return f"{count} from {put.qmgr} to {put.target} failed with {reason}."
-    count, verb = ("1 message", "was") if is_one else (f"{failure.messages:,} messages", "were")
+    count = counted(failure.messages, "message")
+    verb = plural(failure.messages, "was", "were")
     return f"{count} for {put.target} {verb} dead-lettered with {reason}."
 
 

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 from clwl_spark.lakehouse.summary.doubt import Doubt, assess
 from clwl_spark.mq.evidence.passages import Damage
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, json_list, optional_json
 
 if TYPE_CHECKING:  # A diagnosis of logs needs no engine.
     from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
@@ -47,7 +48,7 @@ class Examined:
     def text(self) -> str:
         """A sentence that says how many files, log entries and so on a diagnosis examined."""
         counts = ((getattr(self, name), nouns) for name, nouns in _NOUNS.items())
-        parts = [f"{count:,} {nouns[count != 1]}" for count, nouns in counts if count]
+        parts = [counted(count, *nouns) for count, nouns in counts if count]
         return f"Examined {', '.join(parts) or 'nothing'}."
 
 
@@ -134,7 +135,7 @@ class Diagnosis:
         examined = self.examined
         doubts = sum(finding.verdict == Verdict.UNKNOWN for finding in self.findings)
         if doubts:
-            return f"this evidence cannot settle {doubts:,} finding{'s' * (doubts > 1)}"
+            return f"this evidence cannot settle {counted(doubts, 'finding')}"
         if self.damage.count:
             return "part of the input could not be read"
         if examined.qmgrs and not examined.qmgrs_with_status:
@@ -150,19 +151,19 @@ class Diagnosis:
         return {
             **self.assessment.to_json(),
             "snapshot_id": self.snapshot_id,
-            "period": self.period.to_json() if self.period else None,
+            "period": optional_json(self.period),
             "scope": self.scope,
-            "doubts": [doubt.to_json() for doubt in self.doubts],
-            "causes": [cause.to_json() for cause in self.causes],
+            "doubts": json_list(self.doubts),
+            "causes": json_list(self.causes),
             "folded": [
                 {
                     "impact": impact.name.lower(),
                     "count": len(findings),
-                    "examples": [finding.to_json() for finding in findings[:MAX_LISTED]],
+                    "examples": json_list(findings[:MAX_LISTED]),
                 }
                 for impact, findings in self.folded.items()
             ],
-            "minor_in_logs": [finding.to_json() for finding in self.minor_in_logs[:MAX_LISTED]],
+            "minor_in_logs": json_list(self.minor_in_logs[:MAX_LISTED]),
             "examined": {**asdict(self.examined), "text": self.examined.text},
             "damaged": [problem._asdict() for problem in self.damage.listed],
             "damaged_count": self.damage.count,
@@ -179,8 +180,7 @@ def _describe_harmless(causes: Sequence[Finding]) -> str:
     text = "nothing in this evidence keeps messages from arriving"
     if not causes:
         return f"{text}."
-    needs = "findings need" if len(causes) > 1 else "finding needs"
-    return f"{text}, but {len(causes):,} {needs} a look."
+    return f"{text}, but {counted(len(causes), 'finding needs', 'findings need')} a look."
 
 
 _STATUS_KINDS: Final = ("stopped", "retrying", "paused", "backlog", "dead-letters")

@@ -7,6 +7,7 @@ from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import Finding, Impact
 from clwl_spark.routing.paths.verdicts import percent
 from clwl_spark.tools.diagnose.result import Diagnosis
@@ -110,7 +111,7 @@ def _destination_lines(split: PutSplit, limit: int) -> Iterator[Text]:
     optional = {"routed": split.routed, "recorded": split.recorded, "after fix": split.after_fix}
     columns = {heading: shares for heading, shares in optional.items() if shares}
     if columns:
-        yield Text(f"  weights{_aligned(columns)}  ({split.messages:,} messages)", "dim")
+        yield Text(f"  weights{_aligned(columns)}  ({counted(split.messages, 'message')})", "dim")
     destinations = split.destinations[: limit or None]
     for destination in destinations:
         cells = _aligned(percent(shares.get(destination.qmgr, 0)) for shares in columns.values())

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from clwl_spark.routing.paths.findings import Applications, Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import percent
+from clwl_spark.rows import json_list
 from clwl_spark.tools.diagnose.failures import Failure, FindStored, none_stored
 from clwl_spark.tools.diagnose.logs import StatusLookup
 from clwl_spark.tools.diagnose.result import Diagnosis, Examined, Guesses
@@ -116,7 +117,7 @@ class PutSplit:
             "fix_commands": [*self.fix_commands],
             "is_simulated": self.is_simulated,
             "notes": self.notes,
-            "shares": [row.to_json() for row in self.shares.rows] if self.shares else [],
+            "shares": json_list(self.shares.rows) if self.shares else [],
         }
 
 

@@ -15,6 +15,7 @@ from math import isclose
 
 from clwl_spark.checks.splits import Split, arrival_shares
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Hop, Put
@@ -182,9 +183,9 @@ def _catching_up_finding(hop: Hop, host: str, chosen: Counter[str]) -> Finding:
         "catching-up",
         qmgr,
         hop.place.object_name,
-        f"{host} was catching up after missing its turns: {qmgr} chose it {chosen[host]:,} times "
-        f"in {chosen.total():,}. With CLWLWGHT, MQ prefers a channel that has fallen behind, and a "
-        "change to a queue does not reset that history.",
+        f"{host} was catching up after missing its turns: {qmgr} chose it "
+        f"{counted(chosen[host], 'time')} in {chosen.total():,}. With CLWLWGHT, MQ prefers a "
+        "channel that has fallen behind, and a change to a queue does not reset that history.",
         f"The weights apply again once {host} has caught up. A change to a channel's CLWLWGHT "
         "resets the history at once.",
         Impact.DIVERTED,

@@ -50,7 +50,7 @@ from clwl_spark.routing.paths.subscription_scopes import (
 )
 from clwl_spark.routing.paths.verdicts import Assessment, assess
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, json_list, optional_json, pick
 from clwl_spark.rules.marking import Rule, keep_most_recently_used
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -165,13 +165,13 @@ class Explanation:
             "plan": self.plan,
             "candidates": list(self.candidates),
             "routes": list(self.routes),
-            "excluded_subscriptions": [subscription.to_json() for subscription in self.excluded],
+            "excluded_subscriptions": json_list(self.excluded),
             "view": dict(self.view),
             "notes": list(self.notes),
             "warnings": list(self.warnings),
             "causes": [cause.to_put_json() for cause in self.causes],
-            "findings": [finding.to_json() for finding in self.findings],
-            "fix_check": self.fix_check.to_json() if self.fix_check else None,
+            "findings": json_list(self.findings),
+            "fix_check": optional_json(self.fix_check),
             "readers": [asdict(instance) for instance in self.readers],
             "unread_share": self.unread_share,
         }

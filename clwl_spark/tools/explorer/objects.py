@@ -49,6 +49,8 @@ from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.timestamps import (
     SECOND,
     format_micros,
+    optional_datetime,
+    optional_timestamp,
     to_epoch_micros,
 )
 from clwl_spark.tools.diagnose.estate import diagnose_snapshot
@@ -165,7 +167,7 @@ def _end_of_lake(context: Context, latest_start: int | None) -> str | None:
 
 
 def _snapshot_row(snapshot_id: str, valid_from: int | None, status: str | None) -> Row:
-    start = None if valid_from is None else format_micros(valid_from)
+    start = optional_timestamp(optional_datetime(valid_from))
     return {c.SNAPSHOT_ID: snapshot_id, c.VALID_FROM: start, c.STATUS: status}
 
 

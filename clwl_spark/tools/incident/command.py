@@ -63,7 +63,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     """Return why a queue's messages changed route in a period, which are stuck, and what to do."""
     from clwl_spark.lakehouse.summary.inquiry import Inquiry
     from clwl_spark.lakehouse.summary.reading import read_account
-    from clwl_spark.tables.timestamps import from_epoch_micros
+    from clwl_spark.tables.timestamps import from_epoch_micros, optional_datetime
     from clwl_spark.time_options import TimeSpan
     from clwl_spark.tools.incident.evidence import PutFilter
     from clwl_spark.tools.incident.incident import investigate_incident, resolve_question
@@ -72,7 +72,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     question = resolve_question(context.lake, puts, options.since, options.until)
     found = investigate_incident(context.lake, question, context.routed_rule_set())
     # Without --until, the incident ends at the last routed put, but later ones may be missing.
-    until = None if question.until is None else from_epoch_micros(question.until)
+    until = optional_datetime(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)
     account = read_account(Inquiry(context.during(period)), counts=False)
     return replace(found, assessment=account.qualify(found.assessment), doubts=account.doubts)

@@ -11,7 +11,7 @@ from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.diff import ATTRIBUTE, KEY, NEW, OLD, TABLE, compare_snapshots
 from clwl_spark.tables import CHANNEL_STATUS, SNAPSHOT_CHANGES, TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_micros
 from clwl_spark.tables.topology import ROW_KEY, ROW_VALUES, parse_changed_row
 from clwl_spark.tools.incident.evidence import Change
 from clwl_spark.tools.reallocate.events import UP
@@ -69,7 +69,7 @@ def change_history(
         # Channels start and go idle all day, which would bury the changes that matter.
         kept = _without_routine(rows) if len(compared) > 1 else rows
         routine += len(rows) - len(kept)
-        when = format_timestamp(from_epoch_micros(new.valid_from))
+        when = format_micros(new.valid_from)
         changes += [{**row, c.SNAPSHOT_ID: new.snapshot_id, CHANGED_AT: when} for row in kept]
     return ChangeHistory(changes, routine, len(relevant) - len(selected))
 

@@ -29,6 +29,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.compare import FlowComparison, compare_flows, impacts_by_ending
@@ -58,7 +59,12 @@ from clwl_spark.snapshots.catalog import (
 from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology
 from clwl_spark.tables import QUEUE_STATUS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    format_micros,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 from clwl_spark.time_options import TimeOption, TimeSpan, micros_before, optional_micros
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.explain.wording import elimination_reasons, verdict_text
@@ -191,8 +197,8 @@ def _other_harm(
     for backlog in waiting:
         if backlog.is_down and backlog.of_object:
             yield (
-                f"{backlog.of_object:,} messages wait on {backlog.qmgr} for {backlog.channel}, "
-                f"which is {backlog.status}."
+                f"{counted(backlog.of_object, 'message waits', 'messages wait')} on {backlog.qmgr} "
+                f"for {backlog.channel}, which is {backlog.status}."
             )
 
 
@@ -368,9 +374,10 @@ def recovery_steps(
 
 
 def _reopen_step(binding: BoundMessages) -> str:
+    messages = counted(binding.messages, "message was", "messages were")
     return (
         f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
-        f"{binding.messages:,} messages were bound to {binding.dest_qmgr} via {binding.channel}"
+        f"{messages} bound to {binding.dest_qmgr} via {binding.channel}"
     )
 
 
@@ -407,7 +414,8 @@ def _reallocation_steps(
         arguments = [*lake_arguments, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
         arguments += ["--status", backlog.status, "--at", at]
         command = shlex.join(["clwl", "reallocate", *arguments])
-        yield f"see where the {backlog.messages:,} messages for {backlog.channel} can go: {command}"
+        messages = counted(backlog.messages, "message")
+        yield f"see where the {messages} for {backlog.channel} can go: {command}"
 
 
 class _Plans(NamedTuple):
@@ -657,7 +665,7 @@ def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[st
 
 
 def _timestamp_text(at: int) -> str:
-    return format_timestamp(from_epoch_micros(at))
+    return format_micros(at)
 
 
 def _snapshots_around(

@@ -14,7 +14,8 @@ from clwl_spark.routing.paths.compare import FlowComparison
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.readers import InstanceReaders
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.rows import json_list, optional_json
+from clwl_spark.tables.timestamps import optional_timestamp
 from clwl_spark.tools.reallocate.events import UP
 from clwl_spark.tools.shared.fixes import FixCheck
 from clwl_spark.tools.shared.host_shares import HostShares
@@ -127,7 +128,7 @@ class IncidentChange:
         return {
             **self.change.to_json(),
             "undo": list(self.undo),
-            **{name: time and format_timestamp(time) for name, time in times.items()},
+            **{name: optional_timestamp(time) for name, time in times.items()},
         }
 
 
@@ -180,11 +181,11 @@ class Incident:
             **self.comparison.to_json(),
             **self.dispositions.to_json(),
             **self.assessment.to_json(),
-            "choice_changes": [change.to_json() for change in self.choice_changes],
-            "causes": [cause.to_json() for cause in self.causes],
-            "doubts": [doubt.to_json() for doubt in self.doubts],
-            "shares": [row.to_json() for row in self.shares.rows],
-            "fix_check": self.fix_check.to_json() if self.fix_check else None,
+            "choice_changes": json_list(self.choice_changes),
+            "causes": json_list(self.causes),
+            "doubts": json_list(self.doubts),
+            "shares": json_list(self.shares.rows),
+            "fix_check": optional_json(self.fix_check),
             **{
                 name: getattr(self, name)
                 for name in (*plain, "other_changes", "advice", "warnings")

@@ -53,7 +53,13 @@ from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, S
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
 from clwl_spark.tables.runs import NEW_MESSAGES, RESTATES
-from clwl_spark.tables.timestamps import DAY, SECOND, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    DAY,
+    SECOND,
+    from_epoch_micros,
+    optional_datetime,
+    to_epoch_micros,
+)
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.tools.metrics.lasting_failures import LOOK_BACK, lasting_failures
 from clwl_spark.version import __version__
@@ -121,7 +127,7 @@ def read_lake_metrics(lake: Lake, settings: Settings | None = None) -> LakeMetri
     metrics = tuple(metric for part in groups for metric in part if metric.samples)
     runs = lake.read_or_empty(RUNS.name)
     ((since,),) = runs.agg(F.unix_micros(F.min("started_at"))).collect()
-    first = None if since is None else from_epoch_micros(since)
+    first = optional_datetime(since)
     return LakeMetrics(datetime.now(UTC), first, metrics, period)
 
 

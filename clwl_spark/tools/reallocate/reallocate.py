@@ -23,17 +23,12 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
-from clwl_spark.tables import (
-    OUTCOMES,
-    REALLOCATION_CHOICES,
-    REALLOCATION_EVENTS,
-    REALLOCATIONS,
-)
+from clwl_spark.tables import OUTCOMES, REALLOCATION_CHOICES, REALLOCATION_EVENTS, REALLOCATIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import apply_in_arrow
-from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables.timestamps import from_epoch_micros, optional_datetime
 from clwl_spark.tables.waiting import (
     AT,
     CHOSEN,
@@ -231,7 +226,7 @@ class ReallocationSummary:
     def to_json(self) -> dict[str, Any]:
         totals = {name: sum(event.counts[name] for event in self.events) for name in _COUNTS}
         return {
-            "events": [event.to_json() for event in self.events],
+            "events": json_list(self.events),
             **totals,
             "seconds": self.seconds,
         }
@@ -326,7 +321,7 @@ def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: Progress) ->
             *(summary.counts[name] for name in _COUNTS),
             sum(choice[CHOSEN] for choice in summary.choices),
             waits.by.value,
-            None if waits.put_from is None else from_epoch_micros(waits.put_from),
+            optional_datetime(waits.put_from),
             waits.last,
         )
         rows.append(row)

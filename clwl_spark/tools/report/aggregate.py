@@ -38,15 +38,7 @@ from clwl_spark.tables import MESSAGES, OUTCOMES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, WEIGHT
 from clwl_spark.tables.hops import HOP
-from clwl_spark.tables.timestamps import (
-    DAY,
-    HOUR,
-    MILLISECOND,
-    MINUTE,
-    SECOND,
-    from_epoch_micros,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import DAY, HOUR, MILLISECOND, MINUTE, SECOND, to_epoch_micros
 
 COUNT: Final = "outcomes"
 OUT_OF_ORDER: Final = "late"
@@ -197,10 +189,6 @@ def bucket_width(first: int, last: int, most: int = MAX_BUCKETS) -> int:
     """
     fitting = (width for width in _WIDTHS if last // width - first // width < most)
     return next(fitting, _WIDTHS[-1])
-
-
-def optional_datetime(microseconds: int | None) -> datetime | None:
-    return None if microseconds is None else from_epoch_micros(microseconds)
 
 
 TOP_TOPICS: Final = 12

@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.counts.covered_period import covered_period
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -53,7 +53,7 @@ def _chart_json(history: QueueHistory) -> Row:
     return {
         "name": history.name,
         "drawing": draw_history(history),
-        "shares": [episode.to_json() for episode in episodes[:_MAX_EPISODES]],
+        "shares": json_list(episodes[:_MAX_EPISODES]),
         "share_count": len(episodes),
     }
 

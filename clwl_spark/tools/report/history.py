@@ -21,7 +21,7 @@ from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES, read_account
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding, Impact, put_names
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row, group_by, sum_by, without_keys
+from clwl_spark.rows import Row, group_by, json_list, sum_by, without_keys
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
@@ -209,8 +209,8 @@ class History:
             "basis": self.routed.basis.text if self.routed.basis else "",
             "evidence": self.routed.basis and self.routed.basis.trust.to_json(),
             "outages": [*self.routed.outages],
-            "coverage": [period.to_json() for period in self.coverage],
-            "causes": [cause.to_json() for cause in self.causes],
+            "coverage": json_list(self.coverage),
+            "causes": json_list(self.causes),
             **timeline_json(self.routed, self.causes, present.catalog.refs if present else ()),
         }
 

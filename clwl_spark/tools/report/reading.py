@@ -35,6 +35,7 @@ from clwl_spark.tables import (
     SNAPSHOTS,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import optional_datetime
 from clwl_spark.tools.conform.conform import conform
 from clwl_spark.tools.conform.match import ALL_RECORDS
 from clwl_spark.tools.conform.model import Conformity
@@ -44,7 +45,6 @@ from clwl_spark.tools.report.aggregate import (
     OUT_OF_ORDER,
     OutcomeSums,
     follow_publications,
-    optional_datetime,
     sum_choices,
 )
 from clwl_spark.tools.report.data import FailedPuts, Failures, ReportData, ReportHead, SnapshotUse

@@ -9,7 +9,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tools.diagnose.result import Diagnosis
@@ -115,7 +115,7 @@ class WholePaths:
         return {
             "period": self.history.routed.period.to_json(),
             "now": self.now.to_json(),
-            "doubts": [doubt.to_json() for doubt in self.history.doubts],
+            "doubts": json_list(self.history.doubts),
             "history": self.history.to_json(),
         }
 
@@ -127,7 +127,7 @@ class WholePaths:
             qmgrs = join_names(ending.qmgr for ending in endings)
             by_cause.append(endings[0].to_json() | {"messages": sum(amounts), "qmgrs": qmgrs})
         counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
-        latest = self.history_json() | {"diagnosis": self.diagnosis and self.diagnosis.to_json()}
+        latest = self.history_json() | {"diagnosis": optional_json(self.diagnosis)}
         # Only the pages list healthy puts. The JSON of `clwl report` names those with a problem.
         latest["history"] |= {"puts": self.history.busiest_puts()}
         return self.first_hops.to_json() | counts | self.assessment.to_json() | latest

@@ -16,7 +16,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.findings import Finding
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables import SNAPSHOTS
@@ -69,7 +69,7 @@ class ReportResult:
             **self.traffic.dispositions.to_json(),
             **self.traffic.history_json(),
             **self.traffic.assessment.to_json(),
-            "causes": [cause.to_json() for cause in self.causes],
+            "causes": json_list(self.causes),
             "report": str(self.file),
             "outcomes": self.data.head.outcomes,
             "surprises": [*map(surprise_json, self.surprises)],

@@ -15,7 +15,7 @@ from typing import Any
 
 from clwl_spark.mq.text.plurals import plural
 from clwl_spark.rows import Row
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import format_timestamp, optional_timestamp
 from clwl_spark.tools.repository.model import (
     CacheRecord,
     Cluster,
@@ -213,7 +213,7 @@ def _missing_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
     }
     return _key_columns(record) | {
         "why": why.value,
-        "since": None if since is None else format_timestamp(since, "seconds"),
+        "since": optional_timestamp(since, "seconds"),
         "text": _MISSING_REASON_TEXTS[why],
         "path": [{"qmgr": name, "knows": knows} for name, knows in path.items()],
         "stopped": describe_where_stopped(record.qmgr, path, node.name),

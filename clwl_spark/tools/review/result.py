@@ -8,7 +8,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.compare import FlowChange
 from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, optional_json
 from clwl_spark.tools.shared.mqsc.findings import Kind
 
 _RESERVATIONS: Final = {
@@ -125,7 +125,7 @@ class Review:
             "old_problems": self.old_problems,
             "old_problems_in": "all flows" if self.is_exhaustive else "compared flows",
             "notes": [*self.notes],
-            "back_out": self.back_out and self.back_out.to_json(),
+            "back_out": optional_json(self.back_out),
         }
 
 

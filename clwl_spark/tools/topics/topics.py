@@ -46,7 +46,7 @@ from clwl_spark.routing.planning.topic_strings import (
     join_subscriptions_below,
 )
 from clwl_spark.routing.planning.topic_tree import REACH, with_scopes
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
@@ -511,10 +511,10 @@ class TopicDesign:
     def to_json(self) -> Row:
         return {
             "snapshot_id": self.snapshot_id,
-            "topics": [topic.to_json() for topic in self.topics],
+            "topics": json_list(self.topics),
             "conflicts": list(self.conflicts),
             "costs": list(self.costs),
-            "sizes": [topic.to_json() for topic in self.sizes],
+            "sizes": json_list(self.sizes),
             "scopes": list(self.scopes),
         }
 

@@ -34,7 +34,7 @@ from clwl_spark.routing.paths.subscriptions import Subscription
 from clwl_spark.routing.paths.verdicts import Assessment, assess
 from clwl_spark.routing.paths.visits import SHARE_DECIMALS, ExpectedVisits, walk_hops
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.caveats import caveats_for
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -231,13 +231,13 @@ class Trace:
                 for loop in self.chances.loops
             ],
             "subscriptions": list(map(asdict, self.subscriptions)),
-            "excluded_subscriptions": [subscription.to_json() for subscription in self.excluded],
-            "copies": [copy.to_json() for copy in self.copies],
+            "excluded_subscriptions": json_list(self.excluded),
+            "copies": json_list(self.copies),
             "replies": [
                 {**_put_json(reply.request.place), "share": share, **reply.to_json()}
                 for reply, share in self.replies
             ],
-            "fix_check": self.fix_check.to_json() if self.fix_check else None,
+            "fix_check": optional_json(self.fix_check),
             "readers": list(map(asdict, self.findings.readers)),
             "notes": list(self.findings.notes),
             "warnings": list(self.findings.warnings),

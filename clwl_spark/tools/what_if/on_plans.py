@@ -29,6 +29,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import ANY_QUEUE, Put
 from clwl_spark.routing.plans.class_counts import Collect
 from clwl_spark.routing.plans.classes import COUNT, GREATEST
+from clwl_spark.rows import json_list
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import columns as c
@@ -153,7 +154,7 @@ class PlanDetails:
         return {
             "basis": str(self.basis),
             "requests": {"total": self.requests, "replanned": self.replanned},
-            "changed_objects": [row.to_json() for row in self.rows],
+            "changed_objects": json_list(self.rows),
         }
 
 

@@ -13,7 +13,7 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, UnknownQueueManagerError
@@ -126,7 +126,7 @@ class WhatIf:
             "not_simulated": list(self.not_simulated),
             "had_outage": self.had_outage,
             "notes": list(self.notes),
-            "assertions": self.assertions and self.assertions.to_json(),
+            "assertions": optional_json(self.assertions),
             "snapshot_id": self.snapshot_id,
             "changes": list(self.said),
             "method": str(self.method),
@@ -137,6 +137,6 @@ class WhatIf:
                 {"qmgr": qmgr, "text": script(commands)}
                 for qmgr, commands in sorted(self.commands.items())
             ],
-            "new_hosts": [host.to_json() for host in self.new_hosts],
+            "new_hosts": json_list(self.new_hosts),
             "seconds": self.seconds,
         }

@@ -39,7 +39,7 @@ from clwl_spark.routing.paths.verdicts import (
     describe_assumptions,
     verdict_on_endings,
 )
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, json_list, optional_json
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.intent import LoadLimit
@@ -412,7 +412,7 @@ class ProblemTally:
             {
                 **ending.to_json(),
                 "messages": round(messages, 6),
-                "puts": [put.to_json() for put in self.puts[ending]],
+                "puts": json_list(self.puts[ending]),
             }
             for ending, messages in rank_endings(self.messages)
         ]
@@ -481,7 +481,7 @@ class SweepCase:
             "new_harm": self.new_harm.to_json(),
             "unknowns": self.unknowns.to_json(),
             "overloaded": [str(cell.gauge) for cell in self.overloads],
-            "loads": [cell.to_json() for cell in self.loads],
+            "loads": json_list(self.loads),
         }
 
 
@@ -564,13 +564,13 @@ class SweepResult:
             "copies": self.copies,
             "waiting_already": {"messages": waiting, "requests_stranded": stranded},
             "failing_already": self.failing_already,
-            "assertions": self.assertions and self.assertions.to_json(),
+            "assertions": optional_json(self.assertions),
             "old_problems": self.old_problems.to_json(),
             "traffic_times": self.grid.factor if self.grid else 1.0,
-            "loads": [cell.to_json() for cell in self.grid.cells(None)] if self.grid else [],
+            "loads": json_list(self.grid.cells(None)) if self.grid else [],
             "estimates": self.grid.estimate_notes if self.grid else [],
             "expired_before": expired.before.isoformat() if expired else None,
-            "cases": [case.to_json() for case in self.cases],
+            "cases": json_list(self.cases),
         }
 
 

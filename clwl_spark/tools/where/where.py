@@ -77,8 +77,9 @@ from clwl_spark.tables.backlogs import (
 from clwl_spark.tables.hops import AT_QMGR, AT_SEQ, HOP
 from clwl_spark.tables.timestamps import (
     format_micros,
-    format_timestamp,
     from_epoch_micros,
+    optional_datetime,
+    optional_timestamp,
     to_epoch_micros,
 )
 from clwl_spark.tables.waiting import DUPLICATE, MESSAGE_KEY, WaitingBy
@@ -643,7 +644,7 @@ def _queries_for_value(lake: Lake, wanted: MessageQuery) -> tuple[list[MessageQu
 def _is_listed(query: MessageQuery, documents: Iterable[Row]) -> bool:
     """Return whether a result already describes the message that a query identifies."""
     message_id = query.message_id and query.message_id.hex().upper()
-    put_time = query.put_time and format_micros(query.put_time)
+    put_time = optional_timestamp(optional_datetime(query.put_time))
     key = (query.qmgr, query.put_seq, message_id, put_time)
     return key in map(itemgetter(*_KEY, c.PUT_TIME), documents)
 
@@ -724,7 +725,7 @@ def _put_fields(lake: Lake, row: Row) -> Row:
         c.MESSAGE_ID: None if key.message_id is None else key.message_id.hex().upper(),
         "own_message_id": own_message_id(key.message_id),
         "kept": kept,
-        c.PUT_TIME: row[c.PUT_TIME] and format_timestamp(row[c.PUT_TIME]),
+        c.PUT_TIME: optional_timestamp(row[c.PUT_TIME]),
         **pick(row, (c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR)),
     }
 

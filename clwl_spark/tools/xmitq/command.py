@@ -12,6 +12,7 @@ from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.errors import UsageError
+from clwl_spark.rows import json_list
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -120,7 +121,7 @@ class XmitqResult:
     channels: Sequence[Association]
 
     def to_json(self) -> list[dict[str, Any]]:
-        return [x.to_json() for x in self.channels]
+        return json_list(self.channels)
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +186,7 @@ def _select_channel(
 def _switch_request(
     options: XmitqOptions, snapshot_id: str, association: Association, zone: tzinfo
 ) -> SwitchRequest:
-    from clwl_spark.tables.timestamps import to_epoch_micros
+    from clwl_spark.tables.timestamps import optional_epoch_micros, to_epoch_micros
     from clwl_spark.time_options import optional_micros, parse_time_option
     from clwl_spark.tools.reallocate.events import check_waiting_options
     from clwl_spark.tools.xmitq.steps import Pace
@@ -206,7 +207,7 @@ def _switch_request(
         association=association,
         pace=Pace(to_epoch_micros(start), options.moves_per_second, options.batch),
         interruptions=_parse_interruptions(options.interrupt, start),
-        stopped_at=None if stop is None else to_epoch_micros(stop),
+        stopped_at=optional_epoch_micros(stop),
         rebalanced_per_second=options.balanced_per_second,
         since=since,
         backlog=options.backlog,
@@ -216,7 +217,7 @@ def _switch_request(
 def _parse_interruptions(
     periods: Sequence[Interruption], start: datetime
 ) -> tuple[tuple[int, int | None], ...]:
-    from clwl_spark.tables.timestamps import to_epoch_micros
+    from clwl_spark.tables.timestamps import optional_epoch_micros, to_epoch_micros
     from clwl_spark.time_options import parse_time_option
 
     pairs: list[tuple[int, int | None]] = []
@@ -229,7 +230,7 @@ def _parse_interruptions(
                 f"invalid --interrupt {text}: the stop must not be before --start-at, and "
                 "the restart must be after the stop"
             )
-        pairs.append((to_epoch_micros(begin), None if end is None else to_epoch_micros(end)))
+        pairs.append((to_epoch_micros(begin), optional_epoch_micros(end)))
     pairs.sort(key=lambda pair: pair[0])
     for (_, earlier), (later, _) in pairwise(pairs):
         if earlier is None or earlier > later:

@@ -28,15 +28,11 @@ from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.materialize import persisted
-from clwl_spark.tables import (
-    REALLOCATIONS,
-    SWITCHED_MESSAGES,
-    SWITCHES,
-)
+from clwl_spark.tables import REALLOCATIONS, SWITCHED_MESSAGES, SWITCHES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT
 from clwl_spark.tables.portable import apply_in_arrow
-from clwl_spark.tables.timestamps import SECOND, format_micros, from_epoch_micros
+from clwl_spark.tables.timestamps import SECOND, format_micros, from_epoch_micros, optional_datetime
 from clwl_spark.tables.waiting import (
     ARRIVED_AT,
     DUPLICATE,
@@ -293,7 +289,7 @@ class SwitchSummary:
             FROM_XMITQ: request.association.current,
             TO_XMITQ: request.association.next,
             "started_at": from_epoch_micros(request.pace.start),
-            "step_2_at": None if end is None else from_epoch_micros(end),
+            "step_2_at": optional_datetime(end),
             **pick(self.figures, (WAITING, *COUNTS, "rolled_back")),
         }
 

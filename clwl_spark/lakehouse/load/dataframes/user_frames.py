@@ -64,7 +64,7 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     snapshot_frame,
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import only_keys, without_keys
+from clwl_spark.rows import json_list, only_keys, without_keys
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import checked_frames
 from clwl_spark.snapshots.in_memory import check_snapshot_name
@@ -189,7 +189,7 @@ def ingest_frames(  # noqa: PLR0913
         record_stated_start(lake, snapshot)
 
     counts = only_keys(inspection.rows, CONTENT)
-    reported = [capture.to_json() for capture in captures]
+    reported = json_list(captures)
     return FrameIngestResult(snapshot, counts, bool(inspection.changed_content), reported)
 
 

@@ -24,6 +24,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.frames import open_views
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, Bind
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
@@ -209,7 +210,7 @@ class HourlyCheck:
         for (hour, host, channel), messages in loads.items():
             if not is_met(Measurement(messages, ""), required):
                 name = load_name(fact, host, channel)
-                found = f"{messages:,} messages"
+                found = counted(messages, "message")
                 explains = partial(self._breaks_limit, fact, required, hour, name, messages)
                 yield BadHour(hour, name, fact.queue, host, found, messages, explains)
 
@@ -265,7 +266,7 @@ class HourlyCheck:
                     f"{standby.queue} on {standby.host}",
                     standby.queue,
                     standby.host,
-                    f"{messages:,.0f} of {total:,.0f} messages while {usable} could be used",
+                    f"{messages:,.0f} of {counted(total, 'message')} while {usable} could be used",
                     messages,
                     partial(self._moves, groups, standby, is_high=True),
                     reason=f"{local_puts_text(standby)}." if is_local else "",
@@ -297,7 +298,7 @@ class HourlyCheck:
         request = fact.request
         for target in targets:
             for groups in self._groups[target.queue].values():
-                counted = [
+                covered = [
                     group
                     for group in groups
                     if matches(request.sender, group.put.qmgr)
@@ -305,7 +306,7 @@ class HourlyCheck:
                     and (group.queue == target.queue or not target.is_final)
                     and not self._is_takeover(group, target)
                 ]
-                skew = self._skew(counted, target, required) if counted else None
+                skew = self._skew(covered, target, required) if covered else None
                 if skew:
                     yield skew
 
@@ -336,7 +337,7 @@ class HourlyCheck:
         is_by_design = not holds(expected)
         if not is_by_design and not self._leaves_rotation(shares, target):
             return None
-        found = f"{reached / total:.1%} ({reached:,.0f} of {total:,.0f} messages)"
+        found = f"{reached / total:.1%} ({reached:,.0f} of {counted(total, 'message')})"
         is_high = reached / total > required.target
         reason = ""
         free = [(group, share) for group, share in shares if not group.path.is_bound]

@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.algorithm.shares import ChannelKey
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Disposition, Via, reason_text
 from clwl_spark.routing.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.routing.paths.engine import Paths
@@ -292,9 +293,9 @@ class _TrafficCheck:
         caveat = f" (an estimate: {estimates})" if estimates else ""
         if self._traffic and self._traffic.expired:
             caveat += f" ({self._traffic.expired})"
-        yield Measurement(messages, f"{name} gets {messages:,} messages {when}{caveat}")
+        yield Measurement(messages, f"{name} gets {counted(messages, 'message')} {when}{caveat}")
         if risk := loads.risk(keys, fact.most):
-            text = f"{name} can get {risk.messages:,} messages in an hour: {risk.reason}"
+            text = f"{name} can get {counted(risk.messages, 'message')} in an hour: {risk.reason}"
             yield Measurement(risk.messages, text)
 
 

@@ -36,7 +36,7 @@ from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
-from clwl_spark.tables.timestamps import HOUR, MINUTE, to_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, MINUTE, optional_epoch_micros
 from clwl_spark.tools.shared.expected_shares import as_routes
 from clwl_spark.tools.shared.weighted_puts import EVER
 
@@ -165,7 +165,7 @@ class Handles:
         targets = self._targets()
         if not targets:
             return {}
-        position = {hour and to_epoch_micros(hour): index for index, hour in enumerate(self.hours)}
+        position = {optional_epoch_micros(hour): index for index, hour in enumerate(self.hours)}
         shape = (len(_SUMS) + 1 + len(_LENGTHS), len(self.hours))
         figures: dict[int, NDArray[np.float64]] = defaultdict(lambda: np.zeros(shape))
         for row in to_arrow(_by_turn(self._choices(targets))).to_pylist():

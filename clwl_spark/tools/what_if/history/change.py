@@ -25,7 +25,7 @@ from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_micros
 from clwl_spark.tools.shared.mqsc.changes import run_changes
 from clwl_spark.tools.shared.mqsc.findings import Kind
 from clwl_spark.tools.shared.mqsc.scripts import ScriptRun
@@ -129,7 +129,7 @@ def _misfit_error(stage: Stage, reason: str) -> NothingHitError:
 
     A stage that was split off has `@TIME` after its snapshot's name, which the text leaves out.
     """
-    time = format_timestamp(from_epoch_micros(stage.start), "seconds")
+    time = format_micros(stage.start, "seconds")
     return NothingHitError(
         f"the change does not fit snapshot {stage.name.partition('@')[0]} as of {time}: "
         f"{reason.rstrip('.')}. Correct the change, or leave that time out with --since and "
@@ -148,7 +148,7 @@ def _split_at(stages: Sequence[Stage], time: int) -> Sequence[Stage]:
     current = earlier[-1]
     # Describe the copy as a change of status only, so that it shares the plans of `current`.
     head = current.head._replace(
-        snapshot_id=f"{current.name}@{format_timestamp(from_epoch_micros(time))}",
+        snapshot_id=f"{current.name}@{format_micros(time)}",
         valid_from=time,
         base=current.name,
         changed_tables=CHANNEL_STATUS.name,

@@ -32,7 +32,7 @@ from clwl_spark.tables.backlogs import (
 )
 from clwl_spark.tables.counts import FIRST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import optional_datetime, optional_timestamp
 from clwl_spark.tools.what_if.history.series import Stage
 
 
@@ -73,7 +73,7 @@ class QueueDepth:
     needed: int
 
     def to_json(self) -> Row:
-        full_at = self.full_at and format_timestamp(from_epoch_micros(self.full_at), "seconds")
+        full_at = optional_timestamp(optional_datetime(self.full_at), "seconds")
         return {
             c.QMGR: self.qmgr,
             c.XMITQ: self.xmitq,

@@ -11,7 +11,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 from clwl_spark.lakehouse.summary.doubt import Doubt, assess
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, json_list
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE
 from clwl_spark.tools.what_if.history.depths import QueueDepth
@@ -56,7 +56,7 @@ class Outcome:
             "progress": self.progress,
             "longest_delay_seconds": self.dispositions.delays.longest,
             "problems": self.dispositions.to_json()["problems"],
-            "transmission_queues": [queue.to_json() for queue in self.queues],
+            "transmission_queues": json_list(self.queues),
         }
 
 
@@ -112,6 +112,6 @@ class ReplayedHistory:
             "changes": list(self.changes),
             "applies": self.applies.to_json(),
             **{key: {BEFORE: before[key], AFTER: after[key]} for key in before},
-            "doubts": [doubt.to_json() for doubt in self.doubts],
+            "doubts": json_list(self.doubts),
             "seconds": self.seconds,
         }
