@@ -45,7 +45,6 @@ class ApplicationFinding(NamedTuple):
 
 
 SCHEMA: Final = pa.schema([(name, pa.string()) for name in ApplicationFinding._fields])
-DDL: Final = ", ".join(f"{name} string" for name in ApplicationFinding._fields)
 
 
 def find_unbalanced_applications(
