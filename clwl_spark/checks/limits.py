@@ -43,12 +43,12 @@ class _StoppedPut(NamedTuple):
 
 def stages(network: Network, flow: Flow) -> set[Stage]:
     """Return the queues, channels and queue managers that must accept a flow's messages."""
-    queues = {(ending.qmgr, ending.queue) for ending in flow.eventual if ending.has_arrived}
+    queues = _queues_reached(flow.eventual)
     # With STRMQOS(MUSTDUP), a message is delivered only if its copy is too.
     if flow.streamed and any(
         network.queue(qmgr, name).get(c.STRMQOS) == StreamQuality.MUSTDUP for qmgr, name in queues
     ):
-        queues |= {(ending.qmgr, ending.queue) for ending in flow.streamed if ending.has_arrived}
+        queues |= _queues_reached(flow.streamed)
     links = {crossing.link for crossing in flow.crossings}
     queues = queues | {(link.qmgr, link.xmitq) for link in links}
     return {
@@ -56,6 +56,10 @@ def stages(network: Network, flow: Flow) -> set[Stage]:
         *(Stage(qmgr, "qmgr", "") for qmgr, _ in queues),
         *(Stage(end, "channel", link.channel) for link in links for end in (link.qmgr, link.dest)),
     }
+
+
+def _queues_reached(endings: Iterable[Ending]) -> set[tuple[str, str]]:
+    return {(ending.qmgr, ending.queue) for ending in endings if ending.has_arrived}
 
 
 @cached_per_network
@@ -92,9 +96,8 @@ def accepted_length(network: Network, flow: Flow) -> int:
 def intended_length(network: Network, flow: Flow) -> int:
     """Return the highest MAXMSGL that both a flow's sender and one of its destinations allow."""
     limits = [
-        stage_limit(network, Stage(ending.qmgr, "queue", ending.queue), c.MAXMSGL) or 0
-        for ending in flow.eventual
-        if ending.has_arrived
+        stage_limit(network, Stage(qmgr, "queue", name), c.MAXMSGL) or 0
+        for qmgr, name in _queues_reached(flow.eventual)
     ]
     return min(accepted_length(network, flow), max(limits, default=0))
 

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, tzinfo
+from itertools import product, starmap
 from pathlib import PurePath
 from typing import Final, Self
 
@@ -142,7 +143,7 @@ class CaptureFiles:
             prefix, qmgr_in_name, suffix = PurePath(file.name).name.partition(qmgr)
             if qmgr_in_name and file.dumped_at:
                 patterns.add(f"{re.escape(prefix)}(?P<qmgr>[A-Z][A-Z0-9._]*){re.escape(suffix)}")
-        matches = (re.fullmatch(pattern, name) for pattern in patterns for name in unexplained)
+        matches = starmap(re.fullmatch, product(patterns, unexplained))
         qmgrs = {match["qmgr"] for match in matches if match}
         return set(filter(QMGR_NAME.fullmatch, qmgrs))
 

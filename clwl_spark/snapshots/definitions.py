@@ -11,6 +11,7 @@ from typing import Any, Final
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, TABLE_OF, Attribute, Text
 from clwl_spark.mq.read import values
+from clwl_spark.mq.read.base import repository_clusters
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import CHLAUTH
@@ -312,7 +313,7 @@ class QmgrDefinitions:
 
     def _set_repositories(self, qmgr: str, receivers: Sequence[Row]) -> None:
         """Set the queue manager's REPOS or REPOSNL from the QMTYPE of its CLUSRCVRs."""
-        clusters = _repository_clusters(receivers)
+        clusters = repository_clusters(receivers)
         if not clusters:
             return
         existing = next((each for each in self.objects if each.kind == "qmgr"), None)
@@ -321,7 +322,7 @@ class QmgrDefinitions:
 
     def _read_suspensions(self, receivers: Sequence[Row]) -> dict[str, bool]:
         """Return SUSPEND by cluster, and record the CLUSRCVRs that disagree with their cluster."""
-        repository_for = _repository_clusters(receivers)
+        repository_for = repository_clusters(receivers)
         suspended: dict[str, bool | None] = {}
         why = "MQSC sets one value for all of a queue manager's channels in a cluster"
         for row in receivers:
@@ -334,10 +335,6 @@ class QmgrDefinitions:
 
     def _record_omissions(self, table: str, rows: Iterable[Row], column: str, why: str) -> None:
         self.left_out += [omission_for(table, row, column, why) for row in rows]
-
-
-def _repository_clusters(receivers: Sequence[Row]) -> set[str]:
-    return {row[c.CLUSTER] for row in receivers if row.get(c.QMTYPE) == "REPOS"}
 
 
 def _definition_rows(tables: Tables, table: str) -> list[Row]:

@@ -43,7 +43,7 @@ class Entry:
 
     def matches(self, file: PurePath) -> bool:
         """Return whether this setting's path pattern matches a file or one of its folders."""
-        names = (path.as_posix() for path in (file, *file.parents))
+        names = map(PurePath.as_posix, (file, *file.parents))
         return any(name == self.path or fnmatchcase(name, self.path) for name in names)
 
     def overridden_by(self, later: "Entry") -> "Entry":

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
-from clwl_spark.mq.text.parsers import DECODER, numbered_rows
+from clwl_spark.mq.text.parsers import DECODER, json_objects, numbered_rows
 
 _TEXT_FIELDS: Final = (
     "_raw", "log", "textpayload", "logmessage", "logentry", "log_s", "line", "@message",
@@ -254,7 +254,7 @@ def _mq_entry(fields: Mapping[str, object]) -> dict[str, object] | None:
     scalars = {x.rpartition(".")[2]: y for x, y in fields.items() if not isinstance(y, dict | list)}
     if scalars.get(_MQ_ID):
         return scalars
-    return next(filter(None, (_mq_entry(x) for x in fields.values() if isinstance(x, dict))), None)
+    return next(filter(None, map(_mq_entry, json_objects([*fields.values()]))), None)
 
 
 def _join_origins(outer: str, inner: str | None) -> str:

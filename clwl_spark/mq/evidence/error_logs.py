@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import chain
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.evidence.catalog import UNKNOWN, Meaning, message_meaning
@@ -163,9 +164,8 @@ class ErrorLogs:
     def finish(self) -> None:
         """Record the logged errors that were still waiting for an entry to name their channel."""
         for source, reader in self._readers.items():
-            for errors in reader.pending.values():
-                for error, sighting in errors:
-                    self._add_sightings(source.file, error, [sighting])
+            for error, sighting in chain(*reader.pending.values()):
+                self._add_sightings(source.file, error, [sighting])
         self._readers.clear()
 
     def read_first_failures(self, passage: Passage) -> str:

@@ -176,15 +176,11 @@ def _restore_clusters(
 
 def _restore_memberships(state: FileState, channels: list[Values]) -> None:
     """Restore REPOS, REPOSNL and suspensions from the queue manager's CLUSRCVR rows."""
-    repository_clusters = sorted(
-        {str(row["cluster"]) for row in channels if row.get("qmtype") == "REPOS"}
-    )
+    clusters = sorted(repository_clusters(channels))
     key = ("qmgr", state.qmgr)
     old = state.objects.get(key)
     kept = old.attributes if old else {}
-    repositories = _restore_clusters(
-        state, "REPOS", repository_clusters, ("REPOS", "REPOSNL"), kept
-    )
+    repositories = _restore_clusters(state, "REPOS", clusters, ("REPOS", "REPOSNL"), kept)
     if old or repositories:
         attributes = kept | repositories
         # If the snapshot has no row for the queue manager, this definition must not create one.
@@ -193,3 +189,8 @@ def _restore_memberships(state: FileState, channels: list[Values]) -> None:
     for row in channels:
         if row.get("suspended") is not None:
             state.suspensions["CLUSTER", str(row["cluster"])] = (bool(row["suspended"]), 0)
+
+
+def repository_clusters(receivers: Iterable[Values]) -> set[str]:
+    """Return the clusters of which a queue manager is a full repository, by its CLUSRCVR rows."""
+    return {str(row["cluster"]) for row in receivers if row.get("qmtype") == "REPOS"}

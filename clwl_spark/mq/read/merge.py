@@ -92,8 +92,8 @@ def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     """
     dated = [row for row in rows if row.stamp]
     if len(dated) > 1:
+        first_dated = rows.index(dated[0])
         dated.sort(key=lambda row: row.stamp)
-        first_dated = next(index for index, row in enumerate(rows) if row.stamp)
         undated = [row for row in rows[first_dated:] if not row.stamp]
         # The merged dated rows take the place of the first of them.
         rows = [*rows[:first_dated], _merge_in_order(dated, rejects), *undated]

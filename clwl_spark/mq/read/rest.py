@@ -35,7 +35,7 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.syntax import KEYWORDS
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.lists import among
-from clwl_spark.mq.text.parsers import DECODER
+from clwl_spark.mq.text.parsers import DECODER, json_object, json_objects
 from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.rows import only_keys, without_keys
 
@@ -165,7 +165,7 @@ def _channel_instances(
     """
     instances = item.get("currentStatus")
     for instance in instances if isinstance(instances, list) else []:
-        fields = dict(_flatten(instance)) if isinstance(instance, dict) else {}
+        fields = dict(_flatten(json_object(instance)))
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
         attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
@@ -310,13 +310,12 @@ def _payload_keys(document: object) -> list[str]:
     use any key. It is unwrapped only if exactly one key holds them, because several keys may stand
     for different queue managers.
     """
-    if not isinstance(document, dict):
-        return []
-    list_keys = [key for key in document if key in _ITEM_LISTS and isinstance(document[key], list)]
+    fields = json_object(document)
+    list_keys = [key for key in fields if key in _ITEM_LISTS and isinstance(fields[key], list)]
     # A key such as "parameters" shows that the object is itself a reply, and not a wrapper.
-    if list_keys or not _ITEM_KEYS.isdisjoint(map(str.upper, document)):
+    if list_keys or not _ITEM_KEYS.isdisjoint(map(str.upper, fields)):
         return list_keys
-    keys = [key for key, value in document.items() if _holds_items(value)]
+    keys = [key for key, value in fields.items() if _holds_items(value)]
     return keys if len(keys) == 1 else []
 
 
@@ -324,7 +323,7 @@ def _holds_items(value: object) -> bool:
     """Return whether a JSON value contains MQ objects or replies at any depth."""
     if not isinstance(value, list):
         return bool(_payload_keys(value))
-    rows = (element for element in value if isinstance(element, dict))
+    rows = json_objects(value)
     # An object is an MQ object or a reply if it has a key such as "queue" or "parameters".
     return any(not _ITEM_KEYS.isdisjoint(map(str.upper, row)) or _payload_keys(row) for row in rows)
 
@@ -571,7 +570,7 @@ def _attributes_by_object(parameters: dict[str, Any]) -> Iterator[Attributes]:
         yield _to_attributes(parameters)
         return
     for part in parts:
-        yield _to_attributes(parameters | part if isinstance(part, dict) else parameters)
+        yield _to_attributes(parameters | json_object(part))
 
 
 def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:

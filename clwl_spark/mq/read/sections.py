@@ -384,39 +384,33 @@ def _restarts_runmqsc(section: Section) -> bool:
     return section.follows_end or section.origin in RUNS
 
 
-class _Splitter:
-    """Collects events into `sections`. The `current` section gets its events when it is closed."""
-
-    def __init__(self) -> None:
-        self.sections: list[Section] = []
-        self.current = Section("", "", ())
-        self.events: list[Event] = []
-        self.last_echo_number = 0
-        self.is_ended = False  # A typed END, unlike an echoed one, holds until runmqsc restarts.
-
-    def add(self, event: Event) -> None:
-        """Add the file's next event to the current section, or to a new one if it starts one."""
-        section = _section_after_end(self.current, event) if self.is_ended else None
-        section = section or _section_started_by(self.current, event, self.last_echo_number)
-        if section:
-            self.close_section()
-            self.current = section
-            self.is_ended = self.is_ended and not _restarts_runmqsc(section)
-        self.events.append(event)
+def _split_into_sections(events: Iterable[Event]) -> list[Section]:
+    """Split parsed MQSC and output at runmqsc session boundaries and changes of queue manager."""
+    sections = []
+    current = Section("", "", ())
+    collected: list[Event] = []
+    last_echo_number = 0
+    is_ended = False  # A typed END, unlike an echoed one, holds until runmqsc restarts.
+    for event in events:
+        following = _section_after_end(current, event) if is_ended else None
+        following = following or _section_started_by(current, event, last_echo_number)
+        if following:
+            sections.append(replace(current, events=tuple(collected)))
+            current = following
+            collected = []
+            last_echo_number = 0
+            is_ended = is_ended and not _restarts_runmqsc(following)
+        collected.append(event)
         # Echo numbers and a typed END are tracked, because they show where the next session starts.
-        if isinstance(event, ScriptCommand):
-            if event.number:
-                self.last_echo_number = event.number
-            elif _is_end(event):
-                self.is_ended = True
+        if _is_echo(event):
+            last_echo_number = event.number
+        elif isinstance(event, ScriptCommand):
+            is_ended |= _is_end(event)
         # DISPLAY QMGR names the queue manager of a section that has none yet.
-        elif isinstance(event, DisplayObject) and event.kind == "qmgr" and not self.current.qmgr:
-            self.current = replace(self.current, qmgr=event.attributes.get("QMNAME", ""))
-
-    def close_section(self) -> None:
-        self.sections.append(replace(self.current, events=tuple(self.events)))
-        self.events = []
-        self.last_echo_number = 0
+        elif isinstance(event, DisplayObject) and event.kind == "qmgr" and not current.qmgr:
+            current = replace(current, qmgr=event.attributes.get("QMNAME", ""))
+    sections.append(replace(current, events=tuple(collected)))
+    return [section for section in sections if section.events]
 
 
 def _section_after_end(current: Section, event: Event) -> Section | None:
@@ -466,11 +460,7 @@ def _without_prose(events: Sequence[Event], source: str) -> tuple[list[Section],
     A transcript of a terminal can show a command twice: as it was typed, and as runmqsc echoed it.
     Only the echo counts. The rejects are for MQSC that is misspelt or outside any session.
     """
-    splitter = _Splitter()
-    for event in events:
-        splitter.add(event)
-    splitter.close_section()
-    sections = [section for section in splitter.sections if section.events]
+    sections = _split_into_sections(events)
     has_echoes = any(map(_is_echo, events))
     has_runs = any(section.origin in RUNS for section in sections)
     if not (has_echoes or has_runs or has_event(events, DisplayObject)):  # It is a plain script.

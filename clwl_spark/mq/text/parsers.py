@@ -47,6 +47,18 @@ def load_json(text: str | bytes) -> Any:  # noqa: ANN401  (any JSON value)
     return DECODER.decode(text if isinstance(text, str) else text.decode("utf-8-sig"))
 
 
+def json_object(value: object) -> dict[str, Any]:
+    """Return a JSON object as it is, and an empty one for any other value."""
+    return value if isinstance(value, dict) else {}
+
+
+def json_objects(elements: object) -> list[dict[str, Any]]:
+    """Return the objects in a JSON list; empty if the value is not a list."""
+    if not isinstance(elements, list):
+        return []
+    return [element for element in elements if isinstance(element, dict)]
+
+
 def is_too_deep(data: bytes) -> bool:
     """Return whether JSON or JSON Lines is nested deeper than the limit, without parsing it.
 

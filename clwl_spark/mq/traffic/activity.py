@@ -25,14 +25,13 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT, UnreadableText
 from clwl_spark.mq.read.rest import JsonItem
+from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     CHANNEL_PROGRAM,
     Document,
     RecordError,
     constant_value,
     is_writable,
-    json_object,
-    json_objects,
     text_field,
     whole_number,
 )

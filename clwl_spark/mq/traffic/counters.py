@@ -16,6 +16,7 @@ from typing import Final
 
 from clwl_spark.mq.read.records import Attributes, DisplayObject, QmgrHint, SessionStart
 from clwl_spark.mq.read.scan import scan_events
+from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     MAX_COUNT,
     Document,
@@ -28,8 +29,6 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     SkippedRecord,
-    json_object,
-    json_objects,
     parse_count,
     parse_local_time,
     with_errors,

@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Final
 
+from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.config_events import parse_config_change
 from clwl_spark.mq.traffic.records import (
     ACCOUNTING,
@@ -25,8 +26,6 @@ from clwl_spark.mq.traffic.records import (
     RecordError,
     SkippedRecord,
     constant_value,
-    json_object,
-    json_objects,
     parse_count,
     parse_local_time,
     text_field,
@@ -237,14 +236,14 @@ def _channel_statistics(document: Document, data: Document) -> Rows:
 
 def _queue_statistics(document: Document, data: Document) -> Rows:
     """Return a row of `observed_counts` for each queue in a statistics message."""
-    return _count_records(
-        document, data, _groups(data, "queueStatisticsData", "qStatisticsData"), _queue_count
-    )
+    queues = json_objects(data.get("queueStatisticsData", data.get("qStatisticsData")))
+    return _count_records(document, data, queues, _queue_count)
 
 
 def _queue_accounting(document: Document, data: Document) -> Rows:
     """Return a row of `observed_counts` for each queue that one connection put to."""
-    queues = _groups(data, "queueAccountingData", "qAccountingData")
+    # The name of the list varies by release.
+    queues = json_objects(data.get("queueAccountingData", data.get("qAccountingData")))
     counts = _count_records(document, data, queues, _queue_count, ACCOUNTING)
     # A queue that the connection did not put to gives no row.
     return (count for count in counts if isinstance(count, RecordError) or count.values["messages"])
@@ -325,11 +324,6 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
     _STATISTICS_CHANNEL: _channel_statistics,
     _ACCOUNTING_QUEUE: _queue_accounting,
 }
-
-
-def _groups(data: Document, *names: str) -> list[Document]:
-    """Return a statistics message's queue or channel records, whose list name varies by release."""
-    return json_objects(next((data[name] for name in names if name in data), None))
 
 
 def _required_field(document: Document, *names: str) -> str:

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from itertools import starmap
 from typing import Final
 
+from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     Document,
     InvalidRecord,
@@ -21,8 +22,6 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     SkippedRecord,
-    json_object,
-    json_objects,
     parse_local_time,
     text_field,
 )

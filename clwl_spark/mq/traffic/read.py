@@ -17,7 +17,7 @@ from clwl_spark.mq.read.rest import DOCUMENT_START, JsonItem, LineNumbers
 from clwl_spark.mq.text.encoding import decode
 from clwl_spark.mq.text.limits import TOO_DEEP
 from clwl_spark.mq.text.lists import other_than
-from clwl_spark.mq.text.parsers import JsonDecoder
+from clwl_spark.mq.text.parsers import JsonDecoder, json_objects
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, add_operations, is_trace
 from clwl_spark.mq.traffic.events import event_records, is_event
@@ -27,7 +27,6 @@ from clwl_spark.mq.traffic.records import (
     Items,
     Record,
     RecordError,
-    json_objects,
 )
 from clwl_spark.mq.traffic.spans import is_otlp_spans, span_records
 

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.text.parsers import json_object
 
 Document = dict[str, Any]
 MAX_COUNT: Final = 2**63 - 1
@@ -94,18 +95,6 @@ def hash_to_open_id(*values: object) -> int:
     """
     text = "|".join(map(str, values)).encode(errors="replace")
     return int.from_bytes(hashlib.blake2b(text, digest_size=8).digest()) >> 1
-
-
-def json_objects(elements: object) -> list[Document]:
-    """Return the objects in a JSON list; empty if the value is not a list."""
-    if not isinstance(elements, list):
-        return []
-    return [element for element in elements if isinstance(element, dict)]
-
-
-def json_object(value: object) -> Document:
-    """Return a JSON object as it is, and an empty one for any other value."""
-    return value if isinstance(value, dict) else {}
 
 
 def with_errors(records: Iterable[Record | RecordError]) -> Iterator[Record | RecordError]:

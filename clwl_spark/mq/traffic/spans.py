@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
+from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     CHANNEL_PROGRAM,
     REPLY_TYPES,
@@ -15,8 +16,6 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     hash_to_open_id,
-    json_object,
-    json_objects,
     with_errors,
 )
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Bind
