@@ -265,11 +265,7 @@ loggers instead."""
 _LONGEST_LIST: Final = 5
 _SIGNATURE_WIDTH: Final = 88
 _USUAL_MEANING: Final = re.compile(
-    r"`since` (Only \w+ the messages put from|Start of the period: a timestamp).*"
-    r"|`until` End of th\w+ period, which is not included\."
-    r"|`algorithm` v9 or v7\."
-    r"|`exit_function` Cluster workload exit.*"
-    r"|`\w+` As for `route`\."
+    r"`\w+` As for `route`\."
     r"|`exit_function` The workload exit that the lake was routed with\."
     r"|`options` Other settings to override for this call\."
 )
