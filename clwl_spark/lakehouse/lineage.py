@@ -100,7 +100,8 @@ class _Emitter:
             inputs=[
                 event_v2.InputDataset(*self._dataset(table))
                 for table in read
-                if self._existed(table)
+                # Where only Spark can read the logs, it is unknown whether a table existed before.
+                if not self._lake.backend.shows_files or self._before.get(table) is not None
             ],
             outputs=[event_v2.OutputDataset(*self._dataset(table)) for table in written],
         )
@@ -117,13 +118,6 @@ class _Emitter:
     def _dataset(self, table: str) -> tuple[str, str]:
         """Return a table's OpenLineage namespace and name."""
         return _dataset_name(self._lake, table, self._server)
-
-    def _existed(self, table: str) -> bool:
-        """Return whether a table existed before the command ran; true if that is not known.
-
-        It is not known where only Spark can read the tables' logs, as in a catalog.
-        """
-        return not self._lake.backend.shows_files or self._before.get(table) is not None
 
 
 def _table_versions(lake: Lake) -> Mapping[str, int | None]:
@@ -157,25 +151,12 @@ def _dataset_name(lake: Lake, table: str, server: str = "") -> tuple[str, str]:
     `server` is the host and port of the lake's catalog, if it has one and they are known.
     """
     if lake.in_catalog:
-        return _name_in_catalog(lake.root, lake.name_of(table), server)
+        # Spark's built-in catalog is reported as Hive, whose names have no catalog part.
+        catalog, _, schema = lake.root.partition(".")
+        is_hive = catalog == BUILT_IN_CATALOG
+        kind, within = ("hive", schema) if is_hive else ("unitycatalog", lake.root)
+        return f"{kind}://{server}" if server else kind, f"{within}.{lake.name_of(table)}"
     return _name_of_location(lake.path(table))
-
-
-def _name_in_catalog(root: str, table: str, server: str) -> tuple[str, str]:
-    """Return OpenLineage's namespace and name for a table in the schema `root` (CATALOG.SCHEMA).
-
-    Spark's built-in catalog is reported as Hive, whose names have no catalog part. Any other is
-    reported as Unity Catalog.
-    """
-    catalog, _, schema = root.partition(".")
-    if catalog == BUILT_IN_CATALOG:
-        kind = "hive"
-        within = schema
-    else:
-        kind = "unitycatalog"
-        within = root
-    namespace = f"{kind}://{server}" if server else kind
-    return namespace, f"{within}.{table}"
 
 
 def _name_of_location(location: str) -> tuple[str, str]:

@@ -93,9 +93,8 @@ class Edit:
 
     def separates(self, earlier: int, later: int) -> bool:
         """Return whether it makes the attribute differ between two positions."""
-        if not (self.holds_at(earlier) or self.holds_at(later)):
-            return False
-        return any(earlier < position <= later for position in self.boundaries)
+        holds = self.holds_at(earlier) or self.holds_at(later)
+        return holds and any(earlier < position <= later for position in self.boundaries)
 
     def value_texts(self) -> list[str]:
         """Write the values as MQSC parameters, such as CLWLRANK(1)."""

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 from clwl_spark.lakehouse.choice_changes.edits import Edit
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, PlanKind
 from clwl_spark.routing.paths.put_plans import PutPlan, shares_by_choice, topic_string
+from clwl_spark.rows import sum_by
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
@@ -185,10 +186,7 @@ def _shares(put: PutPlan, weights_of: PutPlan | None = None) -> _Shares:
 
 
 def _by_host(shares: _Shares) -> Mapping[str, float]:
-    hosts: dict[str, float] = defaultdict(float)
-    for (host, _), share in shares.items():
-        hosts[host] += share
-    return dict(hosts)
+    return sum_by((host, share) for (host, _), share in shares.items())
 
 
 def _differences(old: Mapping[_Key, float], new: Mapping[_Key, float]) -> dict[_Key, float]:

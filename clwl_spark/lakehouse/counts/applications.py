@@ -1,7 +1,4 @@
-"""Count routed messages by the application that put them.
-
-`counts` selects the routed messages of a period. Their sums by path are in `path_counts`.
-"""
+"""Count routed messages by the application that put them."""
 
 from collections import Counter, defaultdict
 from typing import Final
@@ -37,21 +34,16 @@ def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
     if snapshot_ids:
         paths = paths.where(F.col(c.SNAPSHOT_ID).isin(*snapshot_ids))
 
-    path_causes = _causes_of_paths(counts, paths)
+    # An ending has a blank cause if nothing is wrong. Several of a path's endings can share one.
+    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
+    path_endings = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID)
+    path_causes = path_endings.select(PATH_ID, *_CAUSE_NAMES).distinct()
     groups = path_causes.join(_sums(path_counts), PATH_ID).groupBy(*_CAUSE_NAMES, c.APPLICATION)
 
     by_cause: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
     for *cause, application, messages in groups.agg(F.sum(WEIGHT)).collect():
         by_cause[tuple(cause)][application] = messages
     return Applications(dict(by_cause))
-
-
-def _causes_of_paths(counts: Counts, paths: DataFrame) -> DataFrame:
-    """Return a row for each path and cause, even if several of the path's endings have it."""
-    # An ending says how a hop's messages end, and has a blank cause if nothing is wrong.
-    endings = counts.lake.read_or_empty(HOP_ENDINGS.name).where(F.col(CAUSE) != "")
-    path_endings = endings.join(paths.select(PATH_ID, ENDING_ID), ENDING_ID)
-    return path_endings.select(PATH_ID, *_CAUSE_NAMES).distinct()
 
 
 def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
@@ -71,10 +63,7 @@ def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
 
 
 def _has_names(counts: Counts) -> bool:
-    """Return whether any message of the period names its application.
-
-    If none does, the callers can return an empty result without counting anything.
-    """
+    """Return whether any message of the period names its application."""
     # Search the stored counts, if there are any. `counts.detail` are the put times that they do not
     # cover, and for those `messages` is searched.
     period = NEVER if counts.stored is None else TimeRanges.during(counts.lake.span)
@@ -84,6 +73,5 @@ def _has_names(counts: Counts) -> bool:
 
 
 def _sums(counts: DataFrame) -> DataFrame:
-    """Sum rows of `path_counts` by path and known application."""
     groups = counts.dropna(subset=[c.APPLICATION]).groupBy(PATH_ID, c.APPLICATION)
     return groups.agg(F.sum(WEIGHT).alias(WEIGHT))

@@ -1,7 +1,5 @@
 """Sum routed messages by their final dispositions.
 
-A *weighted* hop stands for as many messages as its weight says.
-
 A message whose path was not followed to its end, as with `route --hops 0`, ends as unknown, unless
 its first put failed. So does a message whose snapshot is quarantined, in every case.
 """
@@ -29,7 +27,6 @@ from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import ending_rows
 from clwl_spark.routing.links.legs import CUT_OFF_CAUSES, NO_STATUS, LegEnding
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Fault, Put, rank_endings, unknown_ending
 from clwl_spark.routing.paths.root_causes import at_root
 from clwl_spark.routing.paths.verdicts import (
@@ -213,10 +210,7 @@ class DispositionCounts:
         return Assessment(verdict, self._harm_text(total))
 
     def _arrival_text(self, total: str) -> str:
-        """Describe a result without problems, as in "9 of 9 messages arrive".
-
-        `total` is the formatted number of all messages.
-        """
+        """Describe a result without problems, as in "9 of 9 messages arrive"."""
         arrived = sum(count for ending, count in self.endings if ending.has_arrived)
         verb = "are expected to arrive" if self.is_expected else "arrive"
         text = f"{format_amount(arrived)} of {total} messages {verb}{self.delays.clause}"
@@ -297,15 +291,10 @@ class DispositionCounts:
         return any(ending.is_harm for ending, _ in self.endings)
 
     def _importance(self, problems: list[tuple[Ending, float]]) -> tuple[bool, bool, float]:
-        """Return the sort key of one root cause's problems. A greater key ranks higher.
-
-        Harm comes first, then new causes, and then the greater of the messages and the backlog.
-        """
+        """Rank a root cause: harm, then a new one, then the greater of messages and backlog."""
         worst, _ = problems[0]
         is_new = worst.root_cause.key in self.new_causes
         messages = sum(count for _, count in problems)
-        # `backlogs` has the messages that were seen undelivered, by channel or other object at
-        # fault.
         backlog = self.backlogs.get(worst.channel or worst.object, 0)
         return worst.is_harm, is_new, max(backlog, messages)
 
@@ -356,7 +345,11 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
     busiest_first = sorted(traffic, key=lambda put: (-traffic[put], put))
     sums: dict[Ending, float] = defaultdict(float)
     for flow in paths.each_flow(busiest_first[:_MAX_FLOWS]):
-        for ending, share in _shares_with_doubts(flow).items():
+        # Doubts about the path get the share 0, so that they are reported although they hold no
+        # message. The channels of the `assumed` queue managers have no captured status.
+        assumptions = [Ending(Disposition.UNKNOWN, qmgr, cause=NO_STATUS) for qmgr in flow.assumed]
+        doubts = {ending: 0.0 for ending in (*flow.problems, *assumptions) if ending.is_unknown}
+        for ending, share in {**doubts, **flow.endings}.items():
             # `at_root` names the fault to fix in place of its symptom, so that equal causes add up.
             sums[at_root(paths.network, ending)] += share * traffic[flow.put]
 
@@ -368,18 +361,6 @@ def expected_dispositions(paths: Paths, traffic: Mapping[Put, float]) -> Disposi
     snapshot_id = paths.network.snapshot_id
     counts = [EndingCount(snapshot_id, ending, None, messages) for ending, messages in sums.items()]
     return DispositionCounts(counts, is_expected=True)
-
-
-def _shares_with_doubts(flow: Flow) -> dict[Ending, float]:
-    """Return the share of a put's messages that has each ending.
-
-    Doubts about the path are added with the share 0, so that they are reported although they hold
-    no message.
-    """
-    # `assumed` are the queue managers whose channels have no captured status, and are taken to run.
-    assumptions = [Ending(Disposition.UNKNOWN, qmgr, cause=NO_STATUS) for qmgr in flow.assumed]
-    doubts = {ending: 0.0 for ending in (*flow.problems, *assumptions) if ending.is_unknown}
-    return {**doubts, **flow.endings}
 
 
 class CompletedHops(NamedTuple):
@@ -523,7 +504,6 @@ def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:
 
 
 def _group_hops(hops: DataFrame) -> list[_HopGroup]:
-    """Sum weighted hops to groups on the driver."""
     rows = to_arrow(_hop_counts(hops))
     return [_HopGroup(*row) for row in as_tuples(rows)]
 
@@ -583,7 +563,10 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
         groups = _group_hops_by_put(source.plans, by_put, completed.hops)
     counts = _with_endings(source.lake, groups, completed.unfollowed_endings)
     counts = _without_scraped_assumptions(source.lake, counts)
-    return replace(counts, by_hop=_by_hop(completed.stored), delays=delays)
+    by_hop: Counter[tuple[int, str | None]] = Counter()
+    for group in completed.stored:
+        by_hop[group.hop, group.ends] += group.rows
+    return replace(counts, by_hop=by_hop, delays=delays)
 
 
 def _without_scraped_assumptions(lake: Lake, counts: DispositionCounts) -> DispositionCounts:
@@ -646,17 +629,6 @@ def _group_with_delays(lake: Lake, hops: DataFrame) -> tuple[list[_HopGroup], De
     return groups, total
 
 
-def _by_hop(groups: Sequence[_HopGroup]) -> Counter[tuple[int, str | None]]:
-    """Count the hops by their number and their value of `ends`.
-
-    `ends` says how a path ends at a hop, and is None if it continues.
-    """
-    counts: Counter[tuple[int, str | None]] = Counter()
-    for group in groups:
-        counts[group.hop, group.ends] += group.rows
-    return counts
-
-
 class _CountKey(NamedTuple):
     """Identifies an `EndingCount`: its snapshot, its row of `hop_endings`, and its put."""
 
@@ -674,12 +646,18 @@ def _with_endings(
     lake: Lake, groups: Sequence[_HopGroup], unstored: Sequence[Row] = ()
 ) -> DispositionCounts:
     """Turn grouped hops into counts by ending. `unstored` are endings that the lake lacks."""
-    endings = _read_endings(lake, groups, unstored)
+    ids = list({group.ending_id for group in groups if group.ending_id is not None})
+    stored = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ids).to_pylist()
+    endings: dict[int, dict[int, Row]] = defaultdict(dict)
+    for row in (*stored, *unstored):
+        endings[row[ENDING_ID]][row[ORDINAL]] = row
     # An ending can have several rows, and a hop counts for each.
     hops_by_key: Counter[_CountKey] = Counter()
     for group in groups:
         for ordinal, row in endings.get(group.ending_id or 0, {}).items():
-            if not _is_superseded(row, group):
+            # A path that was cut off has no `ends` once a later run has continued it, and counts at
+            # a later hop. The ending of a subscriber's copy still counts here.
+            if group.ends or row[SUBSCRIPTION] or row[CAUSE] not in CUT_OFF_CAUSES:
                 key = _CountKey(group.snapshot_id or "", row[ENDING_ID], ordinal, group.put)
                 hops_by_key[key] += group.rows
 
@@ -694,24 +672,3 @@ def _with_endings(
         counts.append(count._replace(subscription=row[SUBSCRIPTION]))
         is_expected |= row[IS_EXPECTED]
     return DispositionCounts(counts, is_expected)
-
-
-def _is_superseded(ending: Row, group: _HopGroup) -> bool:
-    """Return whether an ending says that a path was cut off, although a later run continued it.
-
-    The hops in `group` then have no `ends`, and their messages are counted at a later hop. The
-    ending of a subscriber's copy still counts.
-    """
-    return not group.ends and not ending[SUBSCRIPTION] and ending[CAUSE] in CUT_OFF_CAUSES
-
-
-def _read_endings(
-    lake: Lake, groups: Sequence[_HopGroup], unstored: Sequence[Row]
-) -> dict[int, dict[int, Row]]:
-    """Return the rows of `hop_endings` for some groups, by ending_id and ordinal."""
-    ids = list({group.ending_id for group in groups if group.ending_id is not None})
-    stored = lake.in_memory(HOP_ENDINGS.name, ENDING_ID, ids).to_pylist()
-    endings: dict[int, dict[int, Row]] = defaultdict(dict)
-    for row in (*stored, *unstored):
-        endings[row[ENDING_ID]][row[ORDINAL]] = row
-    return endings

@@ -9,7 +9,7 @@ the buckets that a period cuts. A message is *held* if it takes another path tha
 because it waited or because MQ's records correct it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
 from functools import cached_property, partial, reduce
@@ -356,7 +356,9 @@ def _weighted_counts(
     # The edges are the buckets that the period cuts, and normally come from the detail. That has
     # literal names, so a class such as AMQ.* would be listed next to its members. If the edges have
     # classes, they are counted again instead.
-    recounted = stored.edges if stored.edges and _has_classes(lake, stored.edges) else NEVER
+    edges = stored.edges
+    has_classes = edges and lake.read_times(HOPS.name, edges).select(CLASS_ID).dropna().take(1)
+    recounted = edges if has_classes else NEVER
     stored_paths = paths_of(lake, stored.counts)
     paths, counts = _with_recounted(lake, stored_paths, stored.counts, recounted)
     detail = stored.outdated | (stored.edges & ~recounted)
@@ -385,11 +387,6 @@ def weighted_paths(
     sums = sum_counts(counts, *keys).withColumn(c.PUT_SEQ, F.xxhash64(*keys))
     rows = sums.withColumnRenamed(FIRST_PUT, c.PUT_TIME).join(paths, PATH_ID)
     return checkpoint(rows)
-
-
-def _has_classes(lake: Lake, times: TimeRanges) -> bool:
-    """Return whether any message of some put times was routed by class, such as AMQ.*."""
-    return bool(lake.read_times(HOPS.name, times).select(CLASS_ID).dropna().take(1))
 
 
 class CountedPuts(NamedTuple):
@@ -434,7 +431,12 @@ def counted_puts(lake: Lake, *, by_hour: bool = False) -> CountedPuts | None:
         REJECTED_MESSAGES.name: inner_buckets if rejected else NEVER,
         MESSAGES.name: period & ~inner_buckets,
     }
-    return CountedPuts(rows, _read_puts(lake, uncounted))
+    others = [
+        lake.read_times(table, times).select(*PUT_COLUMNS)
+        for table, times in uncounted.items()
+        if times
+    ]
+    return CountedPuts(rows, reduce(DataFrame.union, others) if others else None)
 
 
 def _rejected_if_rest_is_counted(lake: Lake) -> int | None:
@@ -453,16 +455,6 @@ def _rejected_if_rest_is_counted(lake: Lake) -> int | None:
     routed = _counted_messages(all_time)
     rejected = all_time.count(REJECTED_MESSAGES.name)
     return rejected if routed + rejected == all_time.count(MESSAGES.name) else None
-
-
-def _read_puts(lake: Lake, times_by_table: Mapping[str, TimeRanges]) -> DataFrame | None:
-    """Return the puts that some tables have at some times; None if there are no such times."""
-    parts = [
-        lake.read_times(table, times).select(*PUT_COLUMNS)
-        for table, times in times_by_table.items()
-        if times
-    ]
-    return reduce(DataFrame.union, parts) if parts else None
 
 
 def _counted_messages(lake: Lake) -> int:

@@ -1,9 +1,4 @@
-"""Decide which stored counts are valid for a period.
-
-A *bucket* is the ten minutes that one row of counts covers. The *mark* records the table versions
-from which the counts were made, and so shows which put times have changed since. In ranges of
-times, `~` is the complement.
-"""
+"""Decide which stored counts are valid for a period."""
 
 from functools import partial
 from typing import NamedTuple

@@ -29,7 +29,7 @@ from clwl_spark.routing.results.answers import decode_dictionaries
 from clwl_spark.routing.results.hop_rows import WalkedBlock, legs_of
 from clwl_spark.routing.results.output import ANSWERS, DATA
 from clwl_spark.routing.transport.blocks import PAYLOAD
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import OUTCOMES, PATH_COUNTS, PATHS
@@ -104,13 +104,13 @@ class PathCounter:
     def _describe_sequences(
         self, sequences: list[bytes], last_hop_by_shape: dict[bytes, Row]
     ) -> dict[str, pa.Array]:
-        """Return each sequence's path ID, bind option, persistence and codes, as columns by name.
-
-        `last_hop_by_shape` is a cache, which gains the new shapes.
-        """
+        """Return each sequence's path ID, bind option, persistence and codes, as columns."""
         shapes, first_legs = self._shapes(sequences)
         # A shape's last hop has the put's options, and the path's ID without its snapshot.
-        last_hops = self._last_hops(shapes, last_hop_by_shape)
+        new_shapes = [shape for shape in dict.fromkeys(shapes) if shape not in last_hop_by_shape]
+        for shape, rows in zip(new_shapes, self._paths(new_shapes), strict=True):
+            last_hop_by_shape[shape] = rows[-1]
+        last_hops = [last_hop_by_shape[shape] for shape in shapes]
         path_ids = self._snapshot_hashes[first_legs] ^ [hop[PATH_ID] for hop in last_hops]
         return {
             PATH_ID: pa.array(path_ids),
@@ -118,13 +118,6 @@ class PathCounter:
             c.PERSISTENT: pa.array([hop[c.PERSISTENT] for hop in last_hops]),
             _CODES: pa.array(sequences),
         }
-
-    def _last_hops(self, shapes: list[bytes], cache: dict[bytes, Row]) -> list[Row]:
-        """Return the last hop of each shape. Those that `cache` lacks are built and added to it."""
-        new_shapes = [shape for shape in dict.fromkeys(shapes) if shape not in cache]
-        for shape, rows in zip(new_shapes, self._paths(new_shapes), strict=True):
-            cache[shape] = rows[-1]
-        return [cache[shape] for shape in shapes]
 
     def combine(self, counted: DataFrame | pa.Table) -> tuple[pa.Table, DataFrame | pa.Table]:
         """Turn the results of `count` into rows for `paths` and `path_counts`.
@@ -211,31 +204,21 @@ def _rows_of(codes: list[int], legs: dict[int, Row]) -> list[Row]:
     `legs` has the leg of each code. The hops also get the first put's sender, plan and options.
     """
     first = legs[codes[0]]
-    shared = {name: first[name] for name in (c.QMGR, c.BIND, c.PERSISTENT)}
+    shared = pick(first, (c.QMGR, c.BIND, c.PERSISTENT))
     shared[FIRST_PLAN_ID] = first[c.PLAN_ID]
     rows = []
     for code in codes:
         leg = legs[code]
-        rows.append(leg | shared | _cells_of_hop(leg, code))
+        # The message was put to the same object here before. If the hop limit then cuts its path
+        # off, it is in a loop.
+        came_back = bool(code & walk.CAME_BACK)
+        ends = End.LOOP.value if came_back and leg[ENDS] == End.MORE_HOPS else leg[ENDS]
+        # A leg's qmgr is where its own put is made. In a hop, that column has the first sender.
+        rows.append(leg | shared | {AT_QMGR: leg[c.QMGR], CAME_BACK: came_back, ENDS: ends})
         # Each first hop is also an outcome.
         if leg[HOP] == 1:
-            rows.append({name: leg[name] for name in _OF_OUTCOME} | {HOP: OUTCOME_HOP})
+            rows.append(pick(leg, _OF_OUTCOME) | {HOP: OUTCOME_HOP})
     return rows
-
-
-def _cells_of_hop(leg: Row, code: int) -> Row:
-    """Return the columns of a hop that cannot be copied from its leg.
-
-    They say where its put is made, whether the message has been there before, and how its path
-    ends. `code` has the message's flags for this leg.
-    """
-    # This flag means that the message was put to the same object here before. If the hop limit then
-    # cuts its path off, it is in a loop.
-    came_back = bool(code & walk.CAME_BACK)
-    is_in_loop = came_back and leg[ENDS] == End.MORE_HOPS
-    ends = End.LOOP.value if is_in_loop else leg[ENDS]
-    # A leg's qmgr is where its own put is made. In a hop, that column has the first sender.
-    return {AT_QMGR: leg[c.QMGR], CAME_BACK: came_back, ENDS: ends}
 
 
 def _sum_by_path(messages: pa.Table) -> pa.Table:

@@ -92,8 +92,11 @@ class CountUpdate:
         # Drop what is cached about the tables, so that other writers' commits are seen.
         lake.look_again()
         versions = current_versions(lake, _WATCHED)
-        if self._has_other_commits(versions, changed):
-            return False
+        for table, before in self.versions.items():
+            own_commits = int(table in changed)
+            after = versions[table]
+            if after.table_id != before.table_id or after.number != before.number + own_commits:
+                return False
         # If all counts are out of date, `paths` may have been edited too, so it is emptied.
         if self.last.versions and self.outdated == ALWAYS:
             lake.delete_period(PATHS.name, None)
@@ -130,19 +133,6 @@ class CountUpdate:
         for table in written:
             lake.backend.compact_small_files(table)
         return True
-
-    def _has_other_commits(self, versions: Mapping[str, Version], changed: Collection[str]) -> bool:
-        """Return whether a table was replaced since `begin`, or has unexpected commits.
-
-        `versions` are the current ones. The operation itself has made one commit to each table in
-        `changed`.
-        """
-        for table, before in self.versions.items():
-            own_commits = int(table in changed)
-            after = versions[table]
-            if after.table_id != before.table_id or after.number != before.number + own_commits:
-                return True
-        return False
 
 
 def _write_rows(

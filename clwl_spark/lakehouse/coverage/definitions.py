@@ -43,6 +43,7 @@ _RECENT_EXPORTS: Final = 8
 """How many of the newest exports show how often exports come."""
 _EXPORTS_OF_A_ROUTINE: Final = 3
 """It takes this many exports to show that they come on a schedule."""
+_IS_GAP: Final = pc.field("state").isin([state.value for state in GAPS])
 
 
 def definition_periods(context: Context) -> Iterator[SourcePeriod]:
@@ -76,13 +77,9 @@ def _read_log(lake: Lake, captures: Sequence[Capture]) -> pa.Table:
     return log.filter(pc.field("position").is_valid())
 
 
-def _is_gap() -> pc.Expression:
-    return pc.field("state").isin([state.value for state in GAPS])
-
-
 def _covered_periods(log: pa.Table, captures: Sequence[Capture]) -> Iterator[SourcePeriod]:
     """Yield a period for each series of consecutive captures that have a queue manager whole."""
-    whole = log.filter(~_is_gap() & pc.field("captured_at").is_valid())
+    whole = log.filter(~_IS_GAP & pc.field("captured_at").is_valid())
     for row in whole.group_by(c.QMGR).aggregate([("position", "list")]).to_pylist():
         positions = np.sort(row["position_list"])
         breaks = np.flatnonzero(np.diff(positions) > 1) + 1
@@ -92,7 +89,7 @@ def _covered_periods(log: pa.Table, captures: Sequence[Capture]) -> Iterator[Sou
 
 def _gaps(log: pa.Table, captures: Sequence[Capture]) -> Iterator[SourcePeriod]:
     """Yield a hole for each capture that lacks a queue manager, or has only a part of it."""
-    for row in log.filter(_is_gap()).to_pylist():
+    for row in log.filter(_IS_GAP).to_pylist():
         capture = captures[row.pop("position")]
         gap = QmgrCapture.of(row)
         hole = Hole(HoleKind.CAPTURE_GAP, gap.describe(capture.since), _remedy(gap))
@@ -100,7 +97,6 @@ def _gaps(log: pa.Table, captures: Sequence[Capture]) -> Iterator[SourcePeriod]:
 
 
 def _remedy(gap: QmgrCapture) -> str:
-    """Return what the user can do about a queue manager whose definitions are not whole."""
     qmgr = gap.qmgr
     # `clwl collect` got no reply from it, so there is no file to supply.
     if gap.state == CaptureState.UNANSWERED:
@@ -200,13 +196,11 @@ def _exports_without(
 ) -> Iterator[datetime]:
     """Yield when the table with these `exports` was due, for each other that came without it."""
     for others in all_exports.values():
-        due = missed_export(times, sorted(others))
-        if not due:
-            continue
-        missed = others[max(time for time in others if time <= due)]
-        # Queue managers can be exported in turn, and some have no rows in this table.
-        if _qmgrs_of(missed) & _qmgrs_of(exports[times[-1]]):
-            yield due
+        if due := missed_export(times, sorted(others)):
+            missed = others[max(time for time in others if time <= due)]
+            # Queue managers can be exported in turn, and some have no rows in this table.
+            if _qmgrs_of(missed) & _qmgrs_of(exports[times[-1]]):
+                yield due
 
 
 def _qmgrs_of(export: Row) -> set[str]:

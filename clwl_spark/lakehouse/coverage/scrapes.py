@@ -4,7 +4,7 @@ A site can have both scrapes and captured status, so each fills holes of the oth
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -68,18 +68,15 @@ def _scraped_periods(context: Context) -> Iterator[SourcePeriod]:
             until = next_time or last_put
             if not (since and until) or until - time <= _LONGEST_UNSEEN_PAUSE:
                 continue
-            due = time + _allowed_pause(context, times, position)
+            usual = usual_pause(times, position)
+            longest = context.settings.max_dump_age
+            due = time + (max(2 * usual, _LONGEST_UNSEEN_PAUSE) if usual else longest)
             if due < until:
                 yield SourcePeriod(SourceKind.STATUS, qmgr, since, due)
                 yield SourcePeriod(SourceKind.STATUS, qmgr, due, next_time, _hole(qmgr, time))
                 since = next_time
         if since:
             yield SourcePeriod(SourceKind.STATUS, qmgr, since, None)
-
-
-def _allowed_pause(context: Context, times: Sequence[datetime], position: int) -> timedelta:
-    usual = usual_pause(times, position)
-    return max(2 * usual, _LONGEST_UNSEEN_PAUSE) if usual else context.settings.max_dump_age
 
 
 def _hole(qmgr: str, last_scrape: datetime) -> Hole:

@@ -144,13 +144,13 @@ def _polled_qmgrs(lake: Lake, snapshot_ids: Sequence[str]) -> defaultdict[str, s
     polled = defaultdict(set)
     keys = [c.SNAPSHOT_ID, c.QMGR]
     for table in (*STATUS_TABLES, CAPTURES.name) if snapshot_ids else ():
-        is_of_displays = table == CAPTURES.name
-        names = [*keys, c.SUBJECT, c.WHOLE] if is_of_displays else [*keys, c.SOURCE]
-        rows = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names)
-        if is_of_displays:
-            rows = rows.filter((pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE))
+        if table == CAPTURES.name:
+            names = [*keys, c.SUBJECT, c.WHOLE]
+            is_poll = (pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE)
         else:
-            rows = rows.filter(~pc.field(c.SOURCE).isin([LAST_KNOWN_STATUS]))
+            names = [*keys, c.SOURCE]
+            is_poll = ~pc.field(c.SOURCE).isin([LAST_KNOWN_STATUS])
+        rows = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names).filter(is_poll)
         for row in rows.group_by(keys).aggregate([]).to_pylist():
             polled[row[c.SNAPSHOT_ID]].add(row[c.QMGR])
     return polled

@@ -76,7 +76,7 @@ class IngestedCaptures:
         # A summary's `captures` lists the queue managers whose capture is not complete.
         follows_quarantine = any(
             later.captures and not heads[earlier.snapshot_id].is_valid
-            for earlier, later in zip(self.summaries, self.summaries[1:], strict=False)
+            for earlier, later in pairwise(self.summaries)
         )
         return follows_quarantine or any(
             has_puts_of_retired(lake, summary) for summary in self.summaries
@@ -293,7 +293,8 @@ class _Archive:
         backfill = _Backfill(history, stored=_heads(self.context.lake))
         *past_policies, newest_policy = _policies(history, self._policy)
         for (capture, following), policy in zip(pairwise(history), past_policies, strict=True):
-            if self._is_up_to_date(capture, policy, backfill):
+            snapshot_id = self._snapshot_of(capture.used, backfill.stored)
+            if snapshot_id and not self._is_affected(snapshot_id, policy, backfill.new_log):
                 backfill.new_log = {}
             # A capture whose puts were deleted is skipped, unless the lake has no snapshots yet.
             elif not (backfill.stored and self._has_expired(following)):
@@ -301,11 +302,6 @@ class _Archive:
 
         newest = self._ingest_newest(history[-1], newest_policy, backfill)
         return [*backfill.summaries, replace(newest, notes=(*backfill.notes, *newest.notes))]
-
-    def _is_up_to_date(self, capture: Capture, policy: GapPolicy, backfill: _Backfill) -> bool:
-        """Return whether a past capture is stored already, and nothing now changes its gaps."""
-        snapshot_id = self._snapshot_of(capture.used, backfill.stored)
-        return bool(snapshot_id) and not self._is_affected(snapshot_id, policy, backfill.new_log)
 
     def _has_expired(self, following: Capture) -> bool:
         """Return whether all puts before a capture are deleted, so cannot be routed again."""
@@ -340,11 +336,7 @@ class _Archive:
         history: Sequence[Capture],
         stored: Mapping[str, SnapshotHead],
     ) -> SnapshotHead | None:
-        """Return the snapshot that an earlier job stored for a capture; None if there is none.
-
-        `sources` are the capture's files, and `stored` has the lake's snapshots from before this
-        job.
-        """
+        """Return the snapshot that an earlier job stored for a capture; None if there is none."""
         # Earlier captures of this job may have dropped some of `stored`.
         heads = _heads(self.context.lake).values() if stored else ()
         # A snapshot does not count if another has replaced it, if it only changes a base, or if it

@@ -94,7 +94,6 @@ def list_failures(counts: Sequence[EndingCount], account: Account) -> list[Failu
 
 
 def _failure(status: FailureStatus, counts: Sequence[EndingCount]) -> Failure:
-    """Combine one fault's counts into a failure, with the most specific key that accepts it."""
     largest = max(counts, key=lambda count: count.messages)
     names = sorted({opened_name(count.put) for count in counts if count.put})
     # A key can be limited to the opened name only if all of these puts opened the same one.

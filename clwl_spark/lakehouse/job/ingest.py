@@ -1,7 +1,4 @@
-"""The step `ingest`: store MQ configuration files as a snapshot.
-
-A `GapPolicy` says what to do about the queue managers that lack a whole dump in a capture.
-"""
+"""The step `ingest`: store MQ configuration files as a snapshot."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
@@ -100,7 +97,9 @@ def _ingest_whole_capture(
     lake = context.lake
     zone = settings.zone if settings.from_capture else None
     misdated = find_misdated(lake, sources, zone) if zone else []
-    policy = _with_decisions_of(misdated, policy)
+    # The user's --accept and --retire would otherwise be lost with the dropped snapshots.
+    for capture in misdated:
+        policy = replace(policy, remembered=policy.remembered | capture.decisions)
     kept_status = _status_to_keep(lake, sources, settings, misdated)
     if kept_status is None:
         for capture in misdated:
@@ -116,18 +115,6 @@ def _ingest_whole_capture(
             capture.drop(lake)
     note = f"{KEPT_STATUS} it keeps that of snapshot {kept_status.snapshot_id}"
     return replace(summary, notes=(*summary.notes, note))
-
-
-def _with_decisions_of(misdated: Sequence[Misdated], policy: GapPolicy) -> GapPolicy:
-    """Return the policy, extended by the user's decisions that the misdated snapshots record.
-
-    Those snapshots are about to be dropped, and their --accept and --retire would be lost with
-    them.
-    """
-    remembered = policy.remembered
-    for capture in misdated:
-        remembered |= capture.decisions
-    return replace(policy, remembered=remembered)
 
 
 def _status_to_keep(

@@ -21,22 +21,15 @@ def validate_job_outcomes(
     request = replace(settings.gates, outcomes=True, span=context.lake.span)
     report = validate(context, request)
     has_stated_period = bool(settings.scope.span) or not settings.scope.includes_changes
-    if report.failed or report.broken or has_stated_period or not request.project.suites:
+    if report.failed or report.broken or has_stated_period or not (request.project.suites and load):
         return report
 
-    own_period = _period_of_puts(load)
+    loaded = load.summary
+    own_period = TimeSpan.including(loaded.first, loaded.last) if loaded.first else None
+    if loaded.feed:
+        own_period = TimeSpan(loaded.feed.period.start, loaded.feed.period.end)
     checked = report.period and TimeSpan.including(report.period.first_put, report.period.last_put)
     if not (own_period and checked) or checked & own_period == checked:
         return report
     own_report = validate(context, replace(request, span=own_period))
     return own_report if own_report.failed or own_report.broken else report
-
-
-def _period_of_puts(load: LoadResult | None) -> TimeSpan | None:
-    """Return the period of the puts that the job was given; None if it had none."""
-    if load is None:
-        return None
-    loaded = load.summary
-    if loaded.feed:
-        return TimeSpan(loaded.feed.period.start, loaded.feed.period.end)
-    return TimeSpan.including(loaded.first, loaded.last) if loaded.first else None

@@ -268,7 +268,10 @@ def follow_lake(
     hops = kept_hop_limit(lake) if hops is None else hops
     progress = context.progress
     if hops:
-        options = _prepare_to_follow_hops(context, options, hops)
+        options = prepare_hops(lake, options, hops)
+        # If messages are waiting, the hops that earlier ones lack are added after their run.
+        if count_backlog(lake) == 0:
+            complete_paths(lake, options, progress)
     poll = context.settings.poll.total_seconds()
 
     def prepare() -> RunSummary | None:
@@ -289,15 +292,6 @@ def follow_lake(
             reported = warn_of_quarantined(context, reported)
             stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
         yield RouteResult(routed, reported, stale_check.causes, hops=hops)
-
-
-def _prepare_to_follow_hops(context: Context, options: RouteOptions, hops: int) -> RouteOptions:
-    """Return the options for routing with hops, and add the hops that earlier messages lack."""
-    options = prepare_hops(context.lake, options, hops)
-    # If messages are waiting, the missing hops are added after their run.
-    if count_backlog(context.lake) == 0:
-        complete_paths(context.lake, options, context.progress)
-    return options
 
 
 class _StaleCheck:

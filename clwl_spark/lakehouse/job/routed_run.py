@@ -128,23 +128,13 @@ def _batches(lake: Lake, summary: RunSummary, restated_since: datetime | None) -
     if last[BATCH] == summary.batch_id and last["messages"] == summary.messages:
         return [last]
 
-    runs = _batches_of_new_messages(lake, summary)
+    runs: list[Row] = []
+    if summary.batch_id is not None:
+        runs = lake.rows(RUNS.name, BATCH, [summary.batch_id])
+        # If the call first finished a killed run, the summary counts that batch's messages too.
+        if sum(run["messages"] for run in runs) < summary.messages:
+            runs += lake.rows(RUNS.name, BATCH, [summary.batch_id - 1])
     is_own = restated_since and last[RESTATES] and last["started_at"] >= restated_since
     if is_own and last not in runs:
         runs.append(last)
     return [run for run in runs if run[c.STATUS] == DONE]
-
-
-def _batches_of_new_messages(lake: Lake, summary: RunSummary) -> list[Row]:
-    """Return the rows of `runs` for the batches whose messages a summary counts.
-
-    That is usually one batch. If the call first finished a killed run, the summary counts more
-    messages than its own batch has, and includes the previous batch.
-    """
-    if summary.batch_id is None:
-        return []
-    runs = lake.rows(RUNS.name, BATCH, [summary.batch_id])
-    resumed_a_killed_run = sum(run["messages"] for run in runs) < summary.messages
-    if resumed_a_killed_run:
-        runs += lake.rows(RUNS.name, BATCH, [summary.batch_id - 1])
-    return runs

@@ -1,8 +1,4 @@
-"""The step `summary`: the account of the puts that the job judges, and its causes.
-
-The account's `dispositions` are the counts, and None if no path was followed to its end. `Changes`
-are the results that have changed since the last job's verdict.
-"""
+"""The step `summary`: the account of the puts that the job judges, and its causes."""
 
 from __future__ import annotations
 
@@ -63,8 +59,7 @@ def summarize(
 ) -> Summary:
     """Read the account of the `judged` puts, and store its doubts.
 
-    Args:
-        ingested: the name of the snapshot that the job has stored.
+    `ingested` is the name of the snapshot that the job has stored.
     """
     # Without a routed put there is no period. `only_runs` then limits the account to the job's own
     # runs, whose rejects are all that is left to report.
@@ -78,35 +73,21 @@ def summarize(
         account = _account_of_job(inquiry, judged, changes, ingested)
         failed = inquiry.failures if account.dispositions else []
         # A name that is new in --accept covers only the causes that it has in this job.
-        store_first_causes(inquiry.lake, failed, _accepted_opens(account))
+        accepted_opens = [
+            Put(doubt.qmgr, doubt.subject)
+            for doubt in account.tolerated
+            if doubt.kind == DoubtKind.RECORDED_FAILURES
+        ]
+        store_first_causes(inquiry.lake, failed, accepted_opens)
         # These are the causes of the previous verdict. If they are unknown, none counts as new.
         if changes.known_causes is not None:
             account = replace(account, new_causes=account.open_causes - set(changes.known_causes))
-        answers = _explain(inquiry, account, has_failures=bool(failed))
+        answers: Mapping[str, QueryAnswer] = {}
+        if failed or (account.dispositions and account.dispositions.delays.messages):
+            questions = ["causes", "outages"] if failed else ["outages"]
+            answers = answer_from_account(inquiry, account, questions, _MAX_CAUSES)
     failures = list_failures(failed, account)
     return Summary(account, answers.get("causes"), answers.get("outages"), failures)
-
-
-def _accepted_opens(account: Account) -> list[Put]:
-    """Return the opens that MQ has recorded as failed, and that a name in --accept covers."""
-    # The verdict leaves out the `tolerated` doubts. For this kind, the subject is the opened name.
-    return [
-        Put(doubt.qmgr, doubt.subject)
-        for doubt in account.tolerated
-        if doubt.kind == DoubtKind.RECORDED_FAILURES
-    ]
-
-
-def _explain(inquiry: Inquiry, account: Account, *, has_failures: bool) -> dict[str, QueryAnswer]:
-    """Run the queries that explain failed or delayed messages, and return their answers by name."""
-    if has_failures:
-        questions = ["causes", "outages"]
-    elif account.dispositions and account.dispositions.delays.messages:
-        # All messages arrive, but some had to wait.
-        questions = ["outages"]
-    else:
-        return {}
-    return answer_from_account(inquiry, account, questions, _MAX_CAUSES)
 
 
 def _account_of_job(

@@ -35,7 +35,6 @@ def ingest_topology(
 def ingest_tables(
     context: Context, captures: Captures, options: TableOptions, delivery: Delivery
 ) -> IngestedCaptures:
-    """Store a configuration that comes as tables."""
     return IngestedCaptures(TableIngest(context, captures, options).store(delivery), None)
 
 

@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.ingest.ingest import IngestSummary
 from clwl_spark.lakehouse.ingest.partial_exports import DEFINING
 from clwl_spark.lakehouse.ingest.pruned_rows import PrunedRows
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
-from clwl_spark.lakehouse.ingest.table_captures import SnapshotPlan, StoredTables, TableSnapshot
+from clwl_spark.lakehouse.ingest.table_captures import SnapshotPlan, StoredTables
 from clwl_spark.lakehouse.ingest.table_states import (
     Absence,
     Histories,
@@ -100,7 +100,6 @@ def find_tables(captures: Captures, options: TableOptions) -> Delivery:
 
 
 def _tables_in_files(captures: Captures, fields: Fields) -> Delivery:
-    """Read the tables among the job's files."""
     # Nothing is downloaded yet, because an archive of dumps knows which of its files it needs.
     with local_copies(captures.paths, is_known=lambda *_: True) as copies:
         sources = captures.settings.find_sources(copies.paths)
@@ -110,17 +109,6 @@ def _tables_in_files(captures: Captures, fields: Fields) -> Delivery:
             for table, parts in files.items()
         }
     return Delivery(inputs, sources.named, files=sum(map(len, files.values())))
-
-
-def _own_snapshot(plan: SnapshotPlan, newest_time: datetime) -> TableSnapshot:
-    """Return the snapshot that the job reports as its own.
-
-    That is the last new one. If none is new, it is the one in force at `newest_time`, the latest
-    time in the job's tables, or else the first one.
-    """
-    begun = [snapshot for snapshot in plan.snapshots if snapshot.start <= newest_time]
-    candidates = plan.new or begun
-    return candidates[-1] if candidates else plan.snapshots[0]
 
 
 class TableIngest:
@@ -160,7 +148,6 @@ class TableIngest:
         return self._summaries(tables, plan, newest_time, delivery.files)
 
     def _given_times(self) -> list[datetime]:
-        """Return the times of all captures that this job has read so far."""
         return [time for history in self._given.values() for time in history]
 
     def _plan(self, newest_time: datetime | None) -> SnapshotPlan:
@@ -180,9 +167,14 @@ class TableIngest:
         self, tables: Sequence[UserTable], plan: SnapshotPlan, newest_time: datetime, files: int
     ) -> list[IngestSummary]:
         """Summarize the new snapshots. Only the last, the job's own, has the counts and notes."""
-        if plan.new:
-            self._notes += self._notes_on_new(plan)
-        own = _own_snapshot(plan, newest_time)
+        if any(snapshot.start == self._now for snapshot in plan.new):
+            self._notes.append(
+                f"the snapshot starts at {format_timestamp(self._now, 'seconds')}, which is now. "
+                "Say when tables were captured with --as-of, or took effect with --valid-from"
+            )
+        # The job's own snapshot is the last new one, or else the one in force at `newest_time`.
+        begun = [snapshot for snapshot in plan.snapshots if snapshot.start <= newest_time]
+        own = (plan.new or begun or plan.snapshots[:1])[-1]
         # Only the snapshot of its export logs a retirement, and polls may have followed that one.
         retired = {
             capture.qmgr: capture
@@ -276,9 +268,10 @@ class TableIngest:
         name = table.table.name
         history = TableHistory(table, self._zone)
         # These are the captures of an earlier history with an end column, if this is one too.
+        stored = self._stored.histories.get(name, {})
         earlier = {
             time: capture
-            for time, capture in self._stored.histories.get(name, {}).items()
+            for time, capture in stored.items()
             if history.states_deletions and capture.absence == Absence.DELETED
         }
         # A start or end that has been corrected must not leave its capture in force.
@@ -287,7 +280,7 @@ class TableIngest:
         # A stored capture with the same fingerprint is reused, so only the other times are read.
         captures = {
             time: capture
-            for time, capture in self._stored.histories.get(name, {}).items()
+            for time, capture in stored.items()
             if capture.fingerprint == fingerprints.get(time)
         }
         # Frequent polls are mostly equal, and one time is read for all that have the same rows.
@@ -352,14 +345,6 @@ class TableIngest:
             return FactTimes()
         return FactTimes.of_undated_tables(self._zone)
 
-    def _notes_on_new(self, plan: SnapshotPlan) -> Iterator[str]:
-        """Yield a note if the start of a new snapshot is a guess."""
-        if any(snapshot.start == self._now for snapshot in plan.new):
-            yield (
-                f"the snapshot starts at {format_timestamp(self._now, 'seconds')}, which is now. "
-                "Say when tables were captured with --as-of, or took effect with --valid-from"
-            )
-
     def _notes_on_kept(self, plan: SnapshotPlan, newest: datetime) -> Iterator[str]:
         """Say where the snapshots differ from what the job's tables alone would give.
 
@@ -370,7 +355,9 @@ class TableIngest:
             given = self._given.get(table)
             stored = self._stored.histories.get(table, {})
             if not given:
-                yield from _notes_on_omitted_table(table, stored)
+                if stored and stored[max(stored)].parts:
+                    kept = format_timestamp(max(stored))
+                    yield f"table '{table}' was not supplied, so it keeps its rows of {kept}"
                 continue
             yield from _notes_on_lost_times(table, given, stored, newest)
             # No snapshot starts before all defining tables have rows, so earlier times go unused.
@@ -381,13 +368,6 @@ class TableIngest:
                     f"the history of table '{table}' is used from {format_timestamp(start)}, when "
                     "all definitions begin"
                 )
-
-
-def _notes_on_omitted_table(table: str, stored: Mapping[datetime, TableCapture]) -> Iterator[str]:
-    """Yield a note that a table which the job lacks keeps its stored rows, if it has any."""
-    if stored and stored[max(stored)].parts:
-        time = format_timestamp(max(stored))
-        yield f"table '{table}' was not supplied, so it keeps its rows of {time}"
 
 
 def _notes_on_lost_times(

@@ -91,9 +91,13 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
     period = covered_period(context.lake)
-    sources = _open_sources(context.lake, questions)
-    # `sources` is keyed by `uses_counts`, so the key True has the stored counts, if a query needs
-    # them. They are reused to find the doubts. `counts=False` reads nothing but the doubts.
+    # The key True has the stored counts, summed by hour, and False the single messages.
+    lake = context.lake
+    sources = {
+        uses_counts: read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
+        for uses_counts in {question.uses_counts for question in questions}
+    }
+    # The stored counts are reused to find the doubts. `counts=False` reads nothing but the doubts.
     doubts = read_account(Inquiry(context, known_counts=sources.get(True)), counts=False).doubts
     results = {}
     context.progress("questions", 0, len(questions))
@@ -103,18 +107,6 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
             results[result.question] = _with_doubts(replace(result, period=period), doubts)
             context.progress("questions", len(results), len(questions))
     return [results[question] for question in questions]
-
-
-def _open_sources(lake: Lake, questions: Sequence[Question]) -> dict[bool, Counts]:
-    """Open the routed messages in the forms that some queries need, keyed by their `uses_counts`.
-
-    The key True has the stored counts, summed by hour. False has the single messages, which are
-    slower to read.
-    """
-    sources = {}
-    for uses_counts in {question.uses_counts for question in questions}:
-        sources[uses_counts] = read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
-    return sources
 
 
 def answer_from_account(
@@ -138,11 +130,7 @@ def answer_from_account(
 def _answers(
     context: Context, counts: Counts, questions: Sequence[Question], limit: int
 ) -> Iterator[QueryResult]:
-    """Yield the result of each query on `counts`, with notes on the messages that it may miss.
-
-    The notes cover messages whose later hops were not routed, whose end is unknown, or whose queue
-    has no status that would show a reader.
-    """
+    """Yield the result of each query on `counts`, with notes on the messages that it may miss."""
     reading_hops = [question for question in questions if running.reads_hops(question.sql)]
     get_rule_set = context.routed_rule_set
     with running.question_sources(context.lake, questions, get_rule_set, counts) as frames:

@@ -60,7 +60,6 @@ def _view_json(view: View) -> dict[str, Any]:
 
 
 def _jsonable(value: object) -> object:
-    """Return a datetime as ISO 8601 text, and any other value unchanged."""
     if not isinstance(value, datetime):
         return value
     # A day's local midnight keeps its offset, because it can have another date in UTC.

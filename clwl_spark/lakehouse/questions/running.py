@@ -73,10 +73,10 @@ class QueryResult:
         Some columns only flag exceptions. For example, `is_expected` is dropped if it is false in
         every row.
         """
-        shown = []
-        for index, column in enumerate(self.columns):
-            is_usual = column in _USUAL and all(row[index] == _USUAL[column] for row in self.rows)
-            shown.append(not is_usual)
+        shown = [
+            column not in _USUAL or any(row[index] != _USUAL[column] for row in self.rows)
+            for index, column in enumerate(self.columns)
+        ]
         columns = tuple(compress(self.columns, shown))
         rows = [tuple(compress(row, shown)) for row in self.rows]
         return replace(self, columns=columns, rows=tuple(rows))

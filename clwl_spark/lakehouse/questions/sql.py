@@ -246,10 +246,7 @@ def _script(
     span: TimeSpan,
     zone: tzinfo,
 ) -> str:
-    """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`.
-
-    If `span` is a period, the statements read the tables of traffic through views that select it.
-    """
+    """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`."""
     tables = required_tables(*body)
     # The tables of traffic are TIMED_TABLES and the two tables of counts.
     limited = {
@@ -295,7 +292,7 @@ def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:
     """
     content = {table.name for table in SNAPSHOT_CONTENT}
     # A URI is not checked for the table, so it always gets the warning.
-    may_have = is_uri(lake) or _table_exists(lake, SNAPSHOT_CHANGES.name)
+    may_have = is_uri(lake) or (Path(lake) / SNAPSHOT_CHANGES.name / "_delta_log").is_dir()
     if not content.intersection(tables) or not may_have:
         return []
     has = "If this lake has a timeline" if is_uri(lake) else "This lake has a timeline"
@@ -303,10 +300,6 @@ def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:
         f"{has}: later snapshots are stored only as differences in {SNAPSHOT_CHANGES.name}, so "
         "this script does not see their topology. Use `clwl ask`, which applies the differences."
     )
-
-
-def _table_exists(lake: str, table: str) -> bool:
-    return (Path(lake) / table / "_delta_log").is_dir()
 
 
 def _table_scan_sql(lake: str, ledger: Ledger | None, table: str) -> str:
@@ -333,13 +326,11 @@ def _table_scan_sql(lake: str, ledger: Ledger | None, table: str) -> str:
 
 
 def _create_view_sql(view: View) -> str:
-    """Return DuckDB's statement that creates a temporary view, with a comment above it."""
     comment = "\n".join(_comment_lines(f"{view.title}. A row is {view.row}."))
     return f"{comment}\nCREATE OR REPLACE TEMP VIEW {view.name} AS\n{view.sql};\n"
 
 
 def _comment_lines(text: str) -> list[str]:
-    """Wrap text into SQL comment lines."""
     lines = [""]
     for word in text.split():
         if len(lines[-1]) + len(word) >= _COMMENT_WIDTH:

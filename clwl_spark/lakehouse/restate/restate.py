@@ -29,7 +29,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.lakehouse.backlogs.release import replacing_hops
-from clwl_spark.lakehouse.restate.waiting import SenderDay, survey_waiting
+from clwl_spark.lakehouse.restate.waiting import survey_waiting
 from clwl_spark.lakehouse.route.hops.coverage import HOP_TABLES, hop_limit, hops_missing_from
 from clwl_spark.lakehouse.route.run import check_restatable, route_again
 from clwl_spark.lakehouse.runs.horizon import horizon
@@ -230,15 +230,11 @@ def _with_waiting_puts(
         # No period has a put without a time, or one from before the horizon. The mark is therefore
         # that of no table, after which the next run finds the remaining messages by their keys.
         upto = replace(upto, table_id="")
-    return period, upto, _sum_up(inside)
-
-
-def _sum_up(days: Sequence[SenderDay]) -> NewPuts:
-    times = [time for day in days for time in (day.first, day.last) if time is not None]
+    times = [time for day in inside for time in (day.first, day.last) if time is not None]
     if not times:
-        return NewPuts()
-    messages = sum(day.messages for day in days)
-    return NewPuts(messages, from_epoch_micros(min(times)), from_epoch_micros(max(times)))
+        return period, upto, NewPuts()
+    limits = (from_epoch_micros(min(times)), from_epoch_micros(max(times)))
+    return period, upto, NewPuts(sum(day.messages for day in inside), *limits)
 
 
 def _first_change(causes: Sequence[StaleCause], since: datetime | None, period: Period) -> int:
@@ -383,7 +379,14 @@ def _period_from(
     kept_from = FIRST if oldest is None else to_epoch_micros(oldest)
     restarts = []
     for restart in _restarts(states, since, _first_put_seqs(lake, since)):
-        if oldest is not None and _needs_deleted_puts(restart, kept_from, is_forced=is_forced):
+        # The sender may have routed a put from before the horizon after the state it restarts from.
+        if (
+            oldest is not None
+            and restart.earliest_put < kept_from
+            and not _may_leave_out(
+                restart.earliest_put, restart.later_positions[0], kept_from, is_forced=is_forced
+            )
+        ):
             reason = f"{restart.qmgr} has no later saved routing state"
             raise _before_horizon_error(time, oldest, reason)
         if restart.earliest_put == FIRST:  # The state does not know which puts followed it.
@@ -423,18 +426,6 @@ def _restarts(
             earliest_put=earliest_after(chain, index),
             includes_put_dated_ahead=qmgr in ahead and ahead[qmgr] <= chain[index].put_seq,
         )
-
-
-def _needs_deleted_puts(restart: _Restart, kept_from: int, *, is_forced: bool) -> bool:
-    """Return whether routing a sender again would need messages that were deleted.
-
-    That is so if it routed a put from before the horizon, `kept_from`, after the state that it
-    restarts from, unless that put may be left out. `is_forced` means that the user has chosen the
-    start of the restatement.
-    """
-    return restart.earliest_put < kept_from and not _may_leave_out(
-        restart.earliest_put, restart.later_positions[0], kept_from, is_forced=is_forced
-    )
 
 
 def _period_of(restarts: Sequence[_Restart], since: int, horizon_day: int) -> Period:

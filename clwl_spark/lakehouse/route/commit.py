@@ -6,14 +6,12 @@ is killed anywhere is routed and committed again.
 
 A restatement replaces its period in one commit per table, where other batches append.
 
-A *walk* is a run that follows all hops, and not only the first.
-
 A run's `restates` is the period that it routes again, and None for new messages. `run.once(table)`
 is the transaction of its write to a table. A *block* is a part of a batch's routed messages.
 """
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol, TypeAlias
@@ -131,15 +129,24 @@ def write_batch(
     `may_grow` means that a killed attempt may have committed fewer messages under the same
     transactions. The batch then writes under new ones, and only the rows that are missing.
     """
-    _check_writable(lake, run, batch)
+    # Fail before the first write if any of the batch's tables cannot be written.
+    rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
+    lake.check_writable([*_STATE, *rejected_tables])
+    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
+    lake.check_writable([table.name for table in walk_tables])
 
     counted = None
+    later_ids: list[int] = []
     if batch.walk is not None and batch.summary.outcomes:
         counter = PathCounter(batch.walk.legs, run.run_id, lake_zone(lake))
         counted = counter.combine(batch.counted(counter))
+        # A successful local delivery needs no plan.
+        fails_or_sends_on = (pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL)
+        later_hops = counted[0].filter((pc.field(HOP) > 1) & fails_or_sends_on)
+        later_ids = later_hops[c.PLAN_ID].unique().to_pylist()
 
     # First store what the results refer to.
-    _write_plans(lake, batch, _later_plan_ids(counted[0]) if counted else [])
+    _write_plans(lake, batch, later_ids)
     write_endings(lake, batch.endings())
     store_counts = _prepare_counts(lake, run, counted)
 
@@ -150,14 +157,6 @@ def write_batch(
     return run, batch.summary
 
 
-def _check_writable(lake: Lake, run: Run, batch: RoutedBatch) -> None:
-    """Fail a batch before its first write, if any of its tables cannot be written."""
-    rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
-    lake.check_writable([*_STATE, *rejected_tables])
-    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
-    lake.check_writable([table.name for table in walk_tables])
-
-
 def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool) -> None:
     """Store a batch's outcomes, rejected messages and hops. See `write_batch` for `may_grow`."""
     tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
@@ -166,15 +165,6 @@ def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bo
         # An expired transaction no longer stops a repeated write, so the keys are compared then.
         missing_only = may_grow or may_have_expired(lake, run, table)
         _write_results(lake, run, batch, table, transaction, missing_only=missing_only)
-
-
-def _later_plan_ids(paths: pa.Table) -> list[int]:
-    """Return the plans to store for the later hops of some paths. A local delivery needs none."""
-    # A reason code of 0 means that the put succeeds.
-    fails_or_sends_on = (pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL)
-    later_hops = paths.filter((pc.field(HOP) > 1) & fails_or_sends_on)
-    plan_ids: list[int] = later_hops[c.PLAN_ID].unique().to_pylist()
-    return plan_ids
 
 
 def _write_plans(lake: Lake, batch: RoutedBatch, later_ids: Sequence[int]) -> None:
@@ -204,22 +194,14 @@ def _prepare_counts(
         return lambda: None  # Only a recount shows what the tables have afterwards.
     update = CountUpdate.begin(lake)
     changed_tables = (OUTCOMES.name, HOPS.name)
-    return partial(update.store, changed_tables, counted, _replaced_times(period))
-
-
-def _replaced_times(restated: Period | None) -> TimeRanges:
-    """Return the put times whose counts a run replaces. A run of new messages replaces none."""
-    if not restated:
-        return NEVER
-    start = FIRST if restated.since is None else restated.since
-    return TimeRanges.of([(start, END)])
+    replaced = NEVER
+    if period:
+        replaced = TimeRanges.of([(FIRST if period.since is None else period.since, END)])
+    return partial(update.store, changed_tables, counted, replaced)
 
 
 def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
-    """Store the endings that `hop_endings` does not have yet.
-
-    An ending says where a hop's messages end up, and why. Rows of `hops` refer to it by its ID.
-    """
+    """Store the endings that `hop_endings` does not have yet."""
     if not rows:
         return
     table = HOP_ENDINGS.name
@@ -238,11 +220,7 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
 
 
 def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> list[Row]:
-    """Return the rows of `hop_endings` that the batch's hops refer to.
-
-    The walk has prepared every ending that a message could have, and only the used ones are stored.
-    Each block's statistics are a JSON text, which lists the IDs that it used.
-    """
+    """Return the walk's rows of `hop_endings` that the blocks' statistics list as used."""
     if walk is None:
         return []
     used_ids: set[int] = set()
@@ -384,23 +362,14 @@ def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -
 
     # `runs.staleness` ignores the runs before a restatement, so this run's newest put time must
     # cover the outcomes before the period too.
-    newest = max([run.newest_put_time, *_newest_puts_before(period, states.values())])
+    newest = run.newest_put_time
+    # If a state records no time, the last microsecond before the period stands in.
+    latest_possible = FIRST if period.since is None else period.since - 1
+    for put_seq, span in map(read_state_position, states.values()):
+        if put_seq != NO_PUT_SEQ:
+            newest = max(newest, latest_possible if span.newest == FIRST else span.newest)
     # A `stale_from` of LAST says that nothing is stale any more.
     return replace(run, newest_put_time=newest, stale_from=LAST)
-
-
-def _newest_puts_before(period: Period, states: Iterable[bytes]) -> Iterator[int]:
-    """Yield the time of each queue manager's last put before a period.
-
-    `states` are their routing states at its start. If a state records no time, the last microsecond
-    before the period stands in.
-    """
-    latest_possible = FIRST if period.since is None else period.since - 1
-    for put_seq, span in map(read_state_position, states):
-        # NO_PUT_SEQ means that the queue manager has no put before the period.
-        if put_seq != NO_PUT_SEQ:
-            is_time_known = span.newest != FIRST
-            yield span.newest if is_time_known else latest_possible
 
 
 def summarize_blocks(run: Run, statistics_of_blocks: Iterable[str]) -> RunSummary:

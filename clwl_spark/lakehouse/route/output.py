@@ -33,6 +33,7 @@ from clwl_spark.routing.transport.blocks import (
     SPLIT_ROW,
     from_ipc,
 )
+from clwl_spark.rows import pick
 from clwl_spark.spark.filesystem.files import file_size, parquet_sink
 from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES
@@ -156,19 +157,17 @@ def ordered_answers(split: Split, blocks: Sequence[Mapping[str, Any]]) -> SplitA
 
     rows = np.concatenate(split_rows)
     order = _sort_order(rows, split.rows)
+    snapshot = None
+    if snapshots:
+        chunks = pa.chunked_array([chunk for column in snapshots for chunk in column.chunks])
+        snapshot = chunks.unify_dictionaries().combine_chunks().take(pa.array(order))
     return SplitAnswers(
         rows=rows[order],
         code=np.concatenate(codes)[order],
         late=np.concatenate(late)[order],
         answers=pa.concat_tables(answer_tables).unify_dictionaries(),
-        snapshot=_concat_dictionaries(snapshots).take(pa.array(order)) if snapshots else None,
+        snapshot=snapshot,
     )
-
-
-def _concat_dictionaries(columns: Sequence[pa.ChunkedArray]) -> pa.Array:
-    """Concatenate dictionary-encoded columns into one array with a single dictionary."""
-    chunks = pa.chunked_array([chunk for column in columns for chunk in column.chunks])
-    return chunks.unify_dictionaries().combine_chunks()
 
 
 def _sort_order(rows: NDArray[np.int32], total: int) -> NDArray[np.int64]:
@@ -225,10 +224,7 @@ def describe_file(file: Path, indexed: Sequence[str]) -> DataFile:
 
 
 def _split_outcomes(split: Split, part: SplitAnswers) -> Iterator[pa.Table]:
-    """Yield the routing results of one file split's messages as rows for table `outcomes`.
-
-    They come in file order.
-    """
+    """Yield the routing results of one file split's messages as rows for table `outcomes`."""
     # Keep the columns of the answers that `outcomes` has.
     answers = {
         name: part.answers[name].combine_chunks()
@@ -240,14 +236,17 @@ def _split_outcomes(split: Split, part: SplitAnswers) -> Iterator[pa.Table]:
         batch_end = batch_start + batch.num_rows
         # The outcomes from `low` to `high` belong to the messages of this batch.
         low, high = np.searchsorted(part.rows, [batch_start, batch_end])
-        messages = _take_rows(batch, part.rows[low:high] - batch_start)
-        outcomes = _build_outcomes(messages, answers, part.code[low:high], part.late[low:high])
+        rows = part.rows[low:high] - batch_start
+        is_every_row = len(rows) == batch.num_rows and bool(np.all(np.diff(rows) == 1))
+        messages = batch if is_every_row else batch.take(pa.array(rows))
+        codes = pa.array(part.code[low:high])
+        columns = {name: messages[name] for name in _OF_MESSAGES.names}
+        columns |= {name: column.take(codes) for name, column in answers.items()}
+        columns[c.OUT_OF_ORDER] = pa.array(part.late[low:high])
         # If several snapshots share an answer, each message's own replaces the one that it names.
         if part.snapshot is not None:
-            position = outcomes.schema.get_field_index(c.SNAPSHOT_ID)
-            snapshots = part.snapshot.slice(low, high - low)
-            outcomes = outcomes.set_column(position, c.SNAPSHOT_ID, snapshots)
-        yield outcomes
+            columns[c.SNAPSHOT_ID] = part.snapshot.slice(low, high - low)
+        yield pa.table(pick(columns, ROUTED_COLUMNS))
         batch_start = batch_end
 
 
@@ -274,29 +273,6 @@ def _parquet_writer(
     )
 
 
-def _take_rows(batch: pa.RecordBatch, rows: NDArray[np.int32]) -> pa.RecordBatch:
-    """Return a batch's messages at these rows, without a copy if they are all of them."""
-    is_every_row = len(rows) == batch.num_rows and bool(np.all(np.diff(rows) == 1))
-    return batch if is_every_row else batch.take(pa.array(rows))
-
-
-def _build_outcomes(
-    messages: pa.RecordBatch,
-    answers: Mapping[str, pa.Array],
-    code: NDArray[np.int32],
-    late: NDArray[np.bool_],
-) -> pa.Table:
-    """Build rows of `outcomes` from messages and their answers.
-
-    For each message, `code` has its row in the columns `answers`, and `late` its `out_of_order`.
-    """
-    codes = pa.array(code)
-    columns = {name: messages[name] for name in _OF_MESSAGES.names}
-    columns |= {name: column.take(codes) for name, column in answers.items()}
-    columns[c.OUT_OF_ORDER] = pa.array(late)
-    return pa.table({name: columns[name] for name in ROUTED_COLUMNS})
-
-
 def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[str, Any]:
     """Return a Parquet file's statistics for the Delta log, with the latest put_time rounded up."""
     minimums: dict[str, Any] = {}
@@ -304,10 +280,16 @@ def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[s
     null_counts = {}
     for name in indexed:
         chunks = _column_statistics(footer, name)
-        if not all(map(_is_trustworthy, chunks)):
+        # INT96 timestamps have no order.
+        if any(chunk is None or chunk.physical_type == "INT96" for chunk in chunks):
             return {"numRecords": footer.num_rows}
         null_counts[name] = sum(chunk.null_count for chunk in chunks)
-        bounds = [_bounds(chunk) for chunk in chunks if chunk.num_values]
+        # Parquet omits the bounds of very long strings, so the widest possible ones stand in.
+        bounds = [
+            (chunk.min, chunk.max) if chunk.has_min_max else ("", "\U0010ffff")
+            for chunk in chunks
+            if chunk.num_values
+        ]
         if bounds:
             lows, highs = zip(*bounds, strict=True)
             minimums[name] = min(lows)
@@ -331,19 +313,8 @@ def _column_statistics(footer: pq.FileMetaData, name: str) -> list[pq.Statistics
     return [group.column(index).statistics for group in groups if group.num_rows]
 
 
-def _is_trustworthy(chunk: pq.Statistics | None) -> bool:
-    """Return whether statistics exist, and are not of INT96 timestamps, which have no order."""
-    return chunk is not None and chunk.physical_type != "INT96"
-
-
 def _format_bounds(bounds: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _format_statistic(bound) for name, bound in bounds.items()}
-
-
-def _bounds(chunk: pq.Statistics) -> tuple[Any, Any]:
-    """Return the least and greatest value of a column in one row group."""
-    # Parquet omits the bounds of very long strings, so the widest possible ones stand in.
-    return (chunk.min, chunk.max) if chunk.has_min_max else ("", "\U0010ffff")
 
 
 def _format_statistic(value: Any) -> Any:  # noqa: ANN401  (whatever a column has)

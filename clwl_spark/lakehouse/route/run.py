@@ -4,10 +4,8 @@ Before a run routes, its row in `runs` claims the batch and records its messages
 starting state. Each of its writes is a merge, or has the batch's number as its transaction. A batch
 that was killed anywhere is therefore routed again to the same rows, and nothing is written twice.
 
-A *request* is a distinct put, and its *plan* has its possible routes. A *walk* is a run that
-follows all hops. A run's `taken` and `upto` are the versions of `messages` at which its batch
-starts and ends. A `taken` of None means that only Spark's checkpoint knows. `restates` is the
-period that a run routes again, and None for new messages. The *operator* is the one with which a
+A run's `taken` and `upto` are the versions of `messages` at which its batch starts and ends. A
+`taken` of None means that only Spark's checkpoint knows. The *operator* is the one with which a
 Spark stream keeps the routing state in its checkpoint.
 """
 
@@ -333,7 +331,12 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -
         with with_settings(call.lake.spark, ANY_AGE):  # This allows reading old table versions.
             return _plan_and_route(call, run, rule_set)
 
-    call = _with_operator_for_state(call, run)
+    # A large state must stay out of the checkpoint, which holds all of a bucket's states in one
+    # value, and gets its first states through the driver. Another operator needs a new checkpoint,
+    # so `runs` must know how far routing has read.
+    can_switch = run.taken is not None and batches_run_in_process(call.lake.spark)
+    if can_switch and has_large_state(call.lake):
+        call = replace(call, options=replace(call.options, operator=NO_OPERATOR))
     run = _with_checkpoint(call, run, regroups=regroups)
     run = _with_expected_end(call.lake, run)
     claim(call.lake, run)
@@ -363,19 +366,6 @@ def _route_until_checkpoint_works(call: _Call, run: Run, rule_set: RuleSet) -> R
             update_claim(call.lake, run)
 
 
-def _with_operator_for_state(call: _Call, run: Run) -> _Call:
-    """Return the call, set to use no stateful operator if the routing state is large.
-
-    Such a state must stay out of Spark's checkpoint. A checkpoint holds all of a bucket's states in
-    one value, and its first states pass through the driver.
-    """
-    # Another operator needs a new checkpoint, so `runs` must know how far routing has read.
-    can_switch = run.taken is not None and batches_run_in_process(call.lake.spark)
-    if can_switch and has_large_state(call.lake):
-        return replace(call, options=replace(call.options, operator=NO_OPERATOR))
-    return call
-
-
 def _with_expected_end(lake: Lake, run: Run) -> Run:
     """Return a new run with the current version of `messages` as the likely end of its batch.
 
@@ -391,10 +381,7 @@ def _with_expected_end(lake: Lake, run: Run) -> Run:
 
 
 def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
-    """Return the run with the Spark checkpoint to use: the last one, or a new one if unusable.
-
-    `regroups` means that this run walks all hops and the last one did not, or the reverse.
-    """
+    """Return the run with the Spark checkpoint to use: the last one, or a new one if unusable."""
     # A killed batch must be repeated with exactly the same messages.
     if has_lost_its_end(call.lake, run):
         raise cannot_resume_error(call.lake, run)
@@ -418,10 +405,7 @@ def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
 
 
 def _replace_unusable_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:
-    """Give a run a new checkpoint if its own is missing, lost or made for another kind of query.
-
-    `regroups` means that this run walks all hops and the last one did not, or the reverse.
-    """
+    """Give a run a new checkpoint if its own is missing, lost or made for another kind of query."""
     # A batch whose end is recorded must finish with the operator that it began with.
     may_change_operator = run.upto is None
     is_incompatible = regroups or (may_change_operator and _has_other_operator(call, run))
@@ -551,21 +535,16 @@ def follow(
                             lake, options, progress, facts_cache, pool, _route_all
                         )
                 except (OtherWriterError, LakeBusyError, UncheckedSnapshotError) as error:
-                    _warn_or_raise(error, is_first_run=routed_version is None)
+                    # A lake that is busy from the start probably has a second `route --follow`.
+                    if routed_version is None and isinstance(error, LakeBusyError):
+                        raise
+                    why = f"another process wrote to the lake, so routing will retry ({error})"
+                    structlog.get_logger().warning("again", why=why)
                 else:
                     routed_version = version
                     if summary.batch_id is not None:
                         yield summary
             pause(poll_seconds, stop)
-
-
-def _warn_or_raise(conflict: Exception, *, is_first_run: bool) -> None:
-    """Warn that `follow` will retry after a conflict, or raise it if the lake was never free."""
-    # A lake that is busy from the start probably has a second `route --follow`.
-    if is_first_run and isinstance(conflict, LakeBusyError):
-        raise conflict
-    why = f"another process wrote to the lake, so routing will retry ({conflict})"
-    structlog.get_logger().warning("again", why=why)
 
 
 def pause(seconds: float, stop: Callable[[], bool]) -> bool:

@@ -37,9 +37,6 @@ def with_traced_faults(
 
     Failures with the same ending and detail share a fault, so only one example put of each kind is
     followed again, in the snapshot that it failed in.
-
-    Args:
-        paths_of: takes a snapshot's ID, and returns an object that follows puts through it.
     """
     by_snapshot: dict[str, dict[_Kind, Put]] = defaultdict(dict)
     for example in _one_of_each_kind(failures, lake):
@@ -85,10 +82,7 @@ def _is_unknown_name(ending: Ending, network: Network) -> bool:
 def _trace(
     by_snapshot: Mapping[str, Mapping[_Kind, Put]], rule_set: RuleSet, source: TableSource
 ) -> dict[_Kind, Fault]:
-    """Follow each example put again, and return the fault behind its stored ending.
-
-    `by_snapshot` has, for each snapshot ID, one example put of each kind of failure.
-    """
+    """Follow each example put again, and return the fault behind its stored ending."""
     paths_of = paths_by_snapshot(source, rule_set)
     faults = {}
     for snapshot_id, puts in by_snapshot.items():

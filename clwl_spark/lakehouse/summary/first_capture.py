@@ -13,7 +13,6 @@ from typing import Final, NamedTuple
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.events.alterations import possible_times
 from clwl_spark.lakehouse.events.periods import snapshot_periods
-from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.clocks import zones_of
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.lakehouse.summary.doubt import UNDELIVERED, Doubt, DoubtKind
@@ -112,24 +111,18 @@ def puts_before_first_capture(inquiry: Inquiry) -> Iterator[Doubt]:
     There are at most two: one for messages that count as undelivered, and one for those that count
     as arrived.
     """
-    copy = _copy_of_first_capture(inquiry.whole_lake)
-    if copy is None:
+    lake = inquiry.whole_lake
+    heads = snapshot_catalog(lake, or_empty=True).valid
+    copy_id = next((head.snapshot_id for head in heads if head.is_copy), None)
+    if copy_id is None or not lake.exists(MESSAGES.name):
         return
+    in_force = snapshot_periods(lake)[copy_id]
+    copy = _Copy(copy_id, from_epoch_micros(in_force.start), from_epoch_micros(in_force.end))
     period = TimeSpan(copy.start, copy.end)
     if not period.overlaps(inquiry.span):
         return
     for subject, causes in _messages_in_doubt(inquiry, copy).items():
         yield _as_doubt(subject, causes, period & inquiry.span, captured_at=copy.end)
-
-
-def _copy_of_first_capture(lake: Lake) -> _Copy | None:
-    """Return the snapshot that serves the puts before the first capture; None if there is none."""
-    heads = snapshot_catalog(lake, or_empty=True).valid
-    copy_id = next((head.snapshot_id for head in heads if head.is_copy), None)
-    if copy_id is None or not lake.exists(MESSAGES.name):
-        return None
-    period = snapshot_periods(lake)[copy_id]
-    return _Copy(copy_id, from_epoch_micros(period.start), from_epoch_micros(period.end))
 
 
 def _messages_in_doubt(inquiry: Inquiry, copy: _Copy) -> dict[str, Counter[str]]:
@@ -158,10 +151,7 @@ def _messages_in_doubt(inquiry: Inquiry, copy: _Copy) -> dict[str, Counter[str]]
 
 
 def _as_doubt(subject: str, causes: Counter[str], span: TimeSpan, captured_at: datetime) -> Doubt:
-    """Build the doubt about the messages that count as `subject`: arrived or undelivered.
-
-    `causes` counts them by the reason for the doubt, and the text names the most frequent one.
-    """
+    """Build the doubt about the messages that count as `subject`: arrived or undelivered."""
     count = causes.total()
     [(main_cause, _)] = causes.most_common(1)
     detail = (
@@ -211,8 +201,6 @@ def _follow(
 ) -> dict[str, Counter[str]]:
     """Follow the puts through a snapshot, and count the messages whose result is in doubt.
 
-    The result is {"arrived" or "undelivered": {reason for the doubt: messages}}.
-
     Args:
         traffic: the number of each put's messages, by the start of the interval that they are in.
         recent: the objects that may have changed after some of these puts.
@@ -220,28 +208,18 @@ def _follow(
     snapshot = Snapshot.of(source, snapshot_id)
     puts = list({put for counts in traffic.values() for put in counts})
     flows = Paths(Network(snapshot), rule_set).flows(puts)
-    newest_met = {put: _last_altered(recent, flows[put], snapshot) for put in puts}
-    return _count_by_cause(traffic, flows, newest_met)
-
-
-def _count_by_cause(
-    traffic: Mapping[datetime, Counter[Put]],
-    flows: Mapping[Put, Flow],
-    newest_met: Mapping[Put, _Object | None],
-) -> dict[str, Counter[str]]:
-    """Count the messages in doubt, as {"arrived" or "undelivered": {reason: messages}}.
-
-    `traffic` has each put's messages by the start of their interval, and `flows` its predicted
-    paths. `newest_met` has the most recently altered object that each put depends on, if any.
-    """
     findings: dict[str, Counter[str]] = defaultdict(Counter)
+    # A put's predicted flow is certain only from the last change of an object that it depends on.
+    newest_met = {
+        put: max(filter(_dependencies(flows[put], snapshot).include, recent), default=None)
+        for put in puts
+    }
     for since, counts in traffic.items():
         for put, count in counts.items():
-            harms = _harms(flows[put])
+            harms = [ending for ending in flows[put].endings if ending.is_harm]
             cause = _cause_of_doubt(put, since, harms, newest_met[put])
             if cause:
-                subject = UNDELIVERED if harms else "arrived"
-                findings[subject][cause] += count
+                findings[UNDELIVERED if harms else "arrived"][cause] += count
     return findings
 
 
@@ -267,21 +245,7 @@ def _cause_of_doubt(put: Put, since: datetime, harms: list[Ending], newest: _Obj
     return ""
 
 
-def _harms(flow: Flow) -> list[Ending]:
-    return [ending for ending in flow.endings if ending.is_harm]
-
-
-def _last_altered(objects: list[_Object], flow: Flow, snapshot: Snapshot) -> _Object | None:
-    """Return the most recently altered of the `objects` that a put depends on; None if none.
-
-    The put's predicted `flow` is certain only from that object's change on.
-    """
-    dependencies = _dependencies(flow, snapshot)
-    return max(filter(dependencies.include, objects), default=None)
-
-
 def _dependencies(flow: Flow, snapshot: Snapshot) -> _Dependencies:
-    """Collect the queue managers, queues and channels that can decide where a put goes."""
     visited = {hop.place.qmgr for hop in flow.hops}
     routes = [row for hop in flow.hops for row in (*hop.routes, *hop.candidates)]
     queues = _queue_names(flow, routes, snapshot)

@@ -110,16 +110,12 @@ def _in_holes(inquiry: Inquiry) -> Iterator[EndingCount]:
 
     Messages wait for the status of their sender, and fail for the definitions where they are.
     """
-    holes = [
-        period
-        for period in inquiry.coverage
-        if period.hole and period.kind != SourceKind.FEED and period.span.overlaps(inquiry.span)
-    ]
     failing = {ending.qmgr for ending, _ in inquiry.dispositions.endings if ending.is_harm}
     sources_by_span = defaultdict(set)
-    for hole in holes:
-        if hole.source in failing:
-            sources_by_span[hole.span].add((hole.kind, hole.source))
+    for period in inquiry.coverage:
+        is_hole = period.hole and period.kind != SourceKind.FEED
+        if is_hole and period.span.overlaps(inquiry.span) and period.source in failing:
+            sources_by_span[period.span].add((period.kind, period.source))
     for span, sources in sources_by_span.items():
         for count in _failures_during(inquiry, span):
             ending = count.ending

@@ -144,7 +144,10 @@ def handle_doubts(counts: Counts, lake: Lake, rule_set: RuleSet) -> Iterator[Dou
     """Yield the doubts about some counted messages. `lake` has the snapshots of all time."""
     history = _History(SnapshotPaths(lake, rule_set), _periods_in_force(lake))
     uses = [use for use in _read_uses(counts) if use.request.snapshot_id in history.periods]
-    suspects = _with_troubled_hosts(lake, history, _not_opened_by_a_channel(uses))
+    # Keep the first puts that chose a route, and the forwarded ones that follow a handle. A first
+    # put that is bound has an open_id or a group, and a forwarded one that is not has just opened.
+    suspects = [use for use in uses if use.bound == use.is_forwarded]
+    suspects = _with_troubled_hosts(lake, history, suspects)
     suspects = _without_stated_handles(counts.lake, suspects)
     if not suspects:
         return
@@ -245,15 +248,6 @@ def _read_uses(counts: Counts) -> list[_Use]:
         for plan_id, first_plan_id, *others in rows
         if plan_id in plans and first_plan_id in plans
     ]
-
-
-def _not_opened_by_a_channel(uses: Sequence[_Use]) -> list[_Use]:
-    """Keep the first puts that chose a route, and the forwarded ones that follow a handle.
-
-    A first put that is bound has an open_id or a group, and a forwarded one that is not bound has
-    just opened the queue.
-    """
-    return [use for use in uses if use.bound == use.is_forwarded]
 
 
 def _with_troubled_hosts(lake: Lake, history: _History, uses: Sequence[_Use]) -> list[_Use]:

@@ -111,7 +111,6 @@ class Inquiry:
 
     @cached_property
     def _paths_of(self) -> OpenPaths:
-        """A function from a snapshot's ID to an object that follows puts through that snapshot."""
         return paths_by_snapshot(self.lake, self.context.rule_set())
 
     @cached_property

@@ -1,22 +1,20 @@
 """Find the input files that were loaded only in part, twice, or with uncertain times.
 
-A *problem* is a row of the table `load_problems`, which `clwl load` writes.
-
-Its `kind` says what is wrong, and `rows` how many records that concerns. `since` and `until` limit
-the period that is in doubt.
+A *problem* is a row of `load_problems`. Its `rows` says how many records it concerns.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import asdict
 from datetime import datetime
 from itertools import pairwise
+from operator import itemgetter
 from typing import Final
 
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.diff import diff_frame
 from clwl_spark.tables import LOAD_PROBLEMS, LOADS
@@ -71,7 +69,6 @@ def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _describe_rejection(problem: Row) -> tuple[str, str]:
-    """Return why an input was not loaded in full, and the remedy."""
     match problem[c.KIND]:
         case LoadProblem.REPLACING:
             detail = f"{_source(problem)} was interrupted while it replaced its earlier version"
@@ -114,11 +111,10 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
     # REPEATED means that puts may count twice, and DROPPED that a file lacks puts of its earlier
     # version. Each has a row for every load of the earlier file, so those rows are grouped. CONTENT
     # is the hash of the new file, and REASON is the name of the earlier one.
-    by_doubt: dict[tuple[object, ...], list[Row]] = {}
-    for problem in _problems(inquiry):
-        if problem[c.KIND] in (LoadProblem.REPEATED, LoadProblem.DROPPED):
-            key = tuple(problem[name] for name in (c.KIND, CONTENT, c.REASON, SINCE, UNTIL))
-            by_doubt.setdefault(key, []).append(problem)
+    by_doubt = group_by(
+        _problems_of(inquiry, [LoadProblem.REPEATED, LoadProblem.DROPPED]),
+        itemgetter(c.KIND, CONTENT, c.REASON, SINCE, UNTIL),
+    )
     yield from map(repeat_doubt, by_doubt.values())
 
 
@@ -154,14 +150,13 @@ def repeat_doubt(problems: Sequence[Row]) -> Doubt:
 
 def rewritten_tables(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each source table whose loaded rows were changed or deleted later."""
-    for problem in _problems(inquiry):
+    for problem in _problems_of(inquiry, _SOURCE_TABLE_PROBLEMS):
         kind = problem[c.KIND]
-        if kind in _SOURCE_TABLE_PROBLEMS:
-            detail, remedy = describe_table_problem(kind, problem[FILE], problem[ROWS])
-            remedy += f". `clwl unload {problem[PROBLEM_ID]}` only dismisses this doubt"
-            # GAP means that rows may have been deleted before they were loaded, in unknown number.
-            size = None if kind == LoadProblem.GAP else problem[ROWS]
-            yield _doubt(DoubtKind.REWRITTEN_TABLE, problem, detail, remedy, size)
+        detail, remedy = describe_table_problem(kind, problem[FILE], problem[ROWS])
+        remedy += f". `clwl unload {problem[PROBLEM_ID]}` only dismisses this doubt"
+        # GAP means that rows may have been deleted before they were loaded, in unknown number.
+        size = None if kind == LoadProblem.GAP else problem[ROWS]
+        yield _doubt(DoubtKind.REWRITTEN_TABLE, problem, detail, remedy, size)
 
 
 def repeated_hours(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -169,10 +164,8 @@ def repeated_hours(inquiry: Inquiry) -> Iterator[Doubt]:
 
     That matters only if a definition or a status changed between the two possible times.
     """
-    for problem in _problems(inquiry):
-        # In an AMBIGUOUS problem, `since` and `until` enclose both possible times of the puts.
-        if problem[c.KIND] != LoadProblem.AMBIGUOUS:
-            continue
+    for problem in _problems_of(inquiry, [LoadProblem.AMBIGUOUS]):
+        # `since` and `until` enclose both possible times of the puts.
         change = _first_change(inquiry.whole_lake, problem[SINCE], problem[UNTIL])
         if change is None:
             continue
@@ -237,6 +230,10 @@ def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[s
     )
 
 
+def _problems_of(inquiry: Inquiry, kinds: Container[LoadProblem]) -> Iterator[Row]:
+    return (problem for problem in _problems(inquiry) if problem[c.KIND] in kinds)
+
+
 def _problems(inquiry: Inquiry) -> Iterator[Row]:
     """Yield the rows of `load_problems` that concern some records of the period."""
     for problem in inquiry.lake.in_memory(LOAD_PROBLEMS.name).to_pylist():
@@ -251,12 +248,10 @@ def _problems(inquiry: Inquiry) -> Iterator[Row]:
 
 
 def _source(problem: Row) -> str:
-    """Return the name of a problem's file for a message, with its queue manager if it has one."""
     return f"{problem[FILE]} (from {problem[c.QMGR]})" if problem[c.QMGR] else str(problem[FILE])
 
 
 def _doubt(kind: DoubtKind, problem: Row, detail: str, remedy: str, size: int | None) -> Doubt:
-    """Build a doubt with the period, the queue manager and the file of a load's problem."""
     return Doubt(
         kind,
         detail,

@@ -75,26 +75,19 @@ def stopped_feed(inquiry: Inquiry) -> list[Doubt]:
 
 
 def _of_period(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
-    """Return the doubts of one kind about missing puts that concern the inquiry's period.
-
-    They come from `check_volumes` if that has run, and otherwise from the stored doubts.
-    """
+    """Return the doubts of one kind about missing puts that concern the inquiry's period."""
     # `volume_doubts` is None until `check_volumes` has run for this inquiry.
     doubts = inquiry.stored_doubts if inquiry.volume_doubts is None else inquiry.volume_doubts
-    of_kind = [doubt for doubt in doubts if doubt.kind == kind]
+    # A job that reports only its own runs must report a new doubt even outside its period. That
+    # period starts with the runs' first put, which can be later than the missing puts.
     return [
         doubt
-        for doubt in of_kind
-        if doubt.span.overlaps(inquiry.span) or _is_found_by_run(doubt, inquiry)
+        for doubt in doubts
+        if doubt.kind == kind and (doubt.span.overlaps(inquiry.span) or _is_new(doubt, inquiry))
     ]
 
 
-def _is_found_by_run(doubt: Doubt, inquiry: Inquiry) -> bool:
-    """Return whether a job that reports only its own runs has newly found a doubt.
-
-    The job must then report it even outside its period. That period starts with the runs' first
-    put, which can be later than the missing puts.
-    """
+def _is_new(doubt: Doubt, inquiry: Inquiry) -> bool:
     return inquiry.only_runs and all(doubt.key != known.key for known in inquiry.stored_doubts)
 
 
@@ -128,10 +121,7 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
 
 
 def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> list[Doubt] | None:
-    """Find the doubts about missing puts and a stopped feed; None if no volumes can be read.
-
-    `newest_run` is the run of the newest put, and `expects_puts` is as in `check_volumes`.
-    """
+    """Find the doubts about missing puts and a stopped feed; None if no volumes can be read."""
     stored = [doubt for doubt in inquiry.stored_doubts if doubt.kind in _KINDS]
     feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
     # The check must cover the period, the newest put and any stored stop of the feed.
@@ -143,37 +133,18 @@ def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> 
     if not puts_by_sender:
         return None
 
-    doubts = _renew_shortfalls(inquiry, stored, puts_by_sender, first_day)
-    # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
-    has_feed = expects_puts or feed_stop_times
-    if has_feed and _is_feed_overdue(inquiry, newest_run, puts_by_sender):
-        doubts.append(_stop_doubt(puts_by_sender, zone))
-    return doubts
-
-
-def _renew_shortfalls(
-    inquiry: Inquiry,
-    stored: Sequence[Doubt],
-    puts_by_sender: Mapping[str, PutsByHour],
-    first_day: int,
-) -> list[Doubt]:
-    """Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh."""
-    zone = inquiry.context.zone
+    # Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh.
     start = _midnight(first_day, zone)
-    kept = [doubt for doubt in stored if doubt.since and doubt.since < start]
-    shortfalls = _shortfalls_of_expected(
-        inquiry, puts_by_sender, first_day, _reported_until(kept, zone)
-    )
-    return kept + [_shortfall_doubt(shortfall, puts_by_sender, zone) for shortfall in shortfalls]
-
-
-def _is_feed_overdue(
-    inquiry: Inquiry, newest_run: Row, puts_by_sender: Mapping[str, PutsByHour]
-) -> bool:
-    """Return whether a whole day's puts should have come since the run of the newest put."""
-    now = _expected_feed_time(inquiry.whole_lake, newest_run)
-    rule = volume_rule(inquiry.context.settings)
-    return has_stopped(puts_by_sender, _hour(now, inquiry.context.zone), rule)
+    doubts = [doubt for doubt in stored if doubt.since and doubt.since < start]
+    known_until = _reported_until(doubts, zone)
+    shortfalls = _shortfalls_of_expected(inquiry, puts_by_sender, first_day, known_until)
+    doubts += [_shortfall_doubt(shortfall, puts_by_sender, zone) for shortfall in shortfalls]
+    # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
+    if expects_puts or feed_stop_times:
+        now = _expected_feed_time(inquiry.whole_lake, newest_run)
+        if has_stopped(puts_by_sender, _hour(now, zone), volume_rule(inquiry.context.settings)):
+            doubts.append(_stop_doubt(puts_by_sender, zone))
+    return doubts
 
 
 def _first_day_to_check(start: datetime, stored: Sequence[Doubt], zone: tzinfo) -> int:
@@ -307,12 +278,9 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
 
     For a live feed that is now. In a backfill of old data, it is the latest time that is shown by a
     capture that was ingested after the newest put was routed, or else the time of that put.
-
-    `newest_run` is the row of `runs` that routed the lake's newest put.
     """
     newest_put: datetime = newest_run[NEWEST_PUT_TIME]
     routed_at = newest_run[_STARTED_AT]
-    # The feed is live if its newest put was routed within two days.
     if routed_at - newest_put < _LIVE_FEED:
         return datetime.now(UTC)
     snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at).to_pylist()
@@ -341,7 +309,6 @@ def _stated_times(lake: Lake, snapshot_ids: Sequence[str]) -> list[datetime]:
 def _shortfall_doubt(
     shortfall: Shortfall, senders: Mapping[str, PutsByHour], zone: tzinfo
 ) -> Doubt:
-    """Build the doubt about a period with too few puts. `senders` has every sender's puts."""
     # A shortfall without senders was found only in the sum of them all.
     names = shortfall.senders or sorted(senders)
     since = _start_of(shortfall.since, zone).astimezone(zone)

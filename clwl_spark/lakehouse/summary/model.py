@@ -4,7 +4,7 @@ The verdict starts from the counts of how the messages end. The failures that --
 left out, and the doubts can then turn the result into UNKNOWN.
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
@@ -21,7 +21,7 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess, by_urge
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Ending, Fault
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, sum_by
 from clwl_spark.tables.timestamps import format_timestamp
 
 FIRST_HOP_ONLY: Final = Assessment(
@@ -97,7 +97,6 @@ class Account:
 
     @property
     def _of_messages(self) -> Assessment:
-        """The verdict from the counts and the doubts."""
         counted = self._counted
         doubts = [doubt for doubt in self.doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
         assumes_binding = len(doubts) < len(self.doubts)
@@ -153,7 +152,6 @@ class Account:
 
     @property
     def _not_accepted(self) -> DispositionCounts:
-        """The counts without the failures that --accept covers."""
         counts = replace(self.dispositions or DispositionCounts(), new_causes=self.new_causes)
         return counts.without(self.accepted)
 
@@ -165,13 +163,14 @@ class Account:
     @property
     def rejections(self) -> Rejections:
         """The number of rejected puts by error, and the text of the first doubt about them."""
-        by_error: Counter[str] = Counter()
-        for doubt in (*self.doubts, *self.tolerated):
+        by_error = sum_by(
             # The subject of such a doubt is the error, and its size is the number of puts.
-            if doubt.kind == DoubtKind.REJECTED_PUTS:
-                by_error[doubt.subject] += doubt.size or 0
-        rejected = [doubt for doubt in self.doubts if doubt.kind == DoubtKind.REJECTED_PUTS]
-        return Rejections(dict(by_error), rejected[0].text if rejected else "")
+            (doubt.subject, doubt.size or 0)
+            for doubt in (*self.doubts, *self.tolerated)
+            if doubt.kind == DoubtKind.REJECTED_PUTS
+        )
+        texts = (doubt.text for doubt in self.doubts if doubt.kind == DoubtKind.REJECTED_PUTS)
+        return Rejections(by_error, next(texts, ""))
 
     @property
     def period_text(self) -> str:

@@ -1,7 +1,4 @@
-"""Read the account of a period.
-
-A *finder* is a function that looks for one kind of doubt.
-"""
+"""Read the account of a period."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
@@ -158,12 +155,7 @@ def find_doubts(
 
 
 def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: bool) -> list[Doubt]:
-    """Return the doubts of some kinds, tolerated ones included, most urgent first.
-
-    A finder that fails becomes a NOT_CHECKED doubt, because a reader may have been granted only
-    some tables. Its error is raised instead if the caller will store the result (`is_stored`), or
-    if the caller is a job, which has `inquiry.runs`.
-    """
+    """Return the doubts of some kinds, tolerated ones included, most urgent first."""
     if inquiry.lake.memory is not None:
         return []  # Files and batches in memory have no loads, runs or quarantines.
     doubts: list[Doubt] = []
@@ -176,14 +168,8 @@ def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: boo
                 raise
             errors[kind] = str(error).strip().partition("\n")[0]
     if errors:
-        doubts.append(_not_checked(errors))
+        failed_kinds = sorted(errors)
+        detail = f"the checks for {', '.join(failed_kinds)} failed ({errors[failed_kinds[0]]})"
+        remedy = "Make sure that all of the lake's tables exist, and that you may read them"
+        doubts.append(Doubt(DoubtKind.NOT_CHECKED, detail, remedy))
     return by_urgency(doubts)
-
-
-def _not_checked(errors: Mapping[DoubtKind, str]) -> Doubt:
-    """Build the doubt about the checks that have failed. `errors` has the message of each."""
-    failed_kinds = sorted(errors)
-    first_error = errors[failed_kinds[0]]
-    detail = f"the checks for {', '.join(failed_kinds)} failed ({first_error})"
-    remedy = "Make sure that all of the lake's tables exist, and that you may read them"
-    return Doubt(DoubtKind.NOT_CHECKED, detail, remedy)

@@ -14,7 +14,6 @@ Source: SEMANTICS P83.
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime
 from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
@@ -31,10 +30,8 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.vocabulary import Bind, Disposition, Reason, RouteSource
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
-from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import HARMFUL, UNREADABLE_CAUSES, Put
 from clwl_spark.routing.paths.put_plans import UNKNOWN_NAME_REASONS
-from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import LOADS, OBSERVED_ROUTES, RUNS
 from clwl_spark.tables import columns as c
@@ -104,11 +101,7 @@ def recorded_failures(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _as_doubt(spell: _Failures, inquiry: Inquiry) -> Doubt:
-    """Build the doubt about a spell of failures.
-
-    The doubt is tolerated if they failed because a name is not defined, and --accept names the
-    queue.
-    """
+    """Build the doubt about a spell. It is tolerated for an undefined name that --accept names."""
     is_accepted = spell.is_name_unknown and inquiry.tolerance.names(Put(spell.qmgr, spell.queue))
     doubt_type = ToleratedDoubt if is_accepted else Doubt
     detail, remedy = _detail_and_remedy(spell)
@@ -125,7 +118,6 @@ def _as_doubt(spell: _Failures, inquiry: Inquiry) -> Doubt:
 
 
 def _detail_and_remedy(spell: _Failures) -> tuple[str, str]:
-    """Return the text of the doubt about a spell of failures, and what to do about it."""
     first = format_timestamp(from_epoch_micros(spell.first), "seconds")
     # These queues hold MQ's own events and traces, and count as failing only when they are full.
     if spell.queue in _EVIDENCE_QUEUES:
@@ -146,9 +138,7 @@ def _was_known_before_runs(doubt: Doubt, inquiry: Inquiry) -> bool:
     would leave it out of its verdict.
     """
     found_at = inquiry.stored_doubts.get(doubt)
-    if found_at is None:
-        return False
-    return all(found_at < run["started_at"] for run in inquiry.runs or ())
+    return found_at is not None and all(found_at < run["started_at"] for run in inquiry.runs or ())
 
 
 def assumed_binding(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -208,44 +198,24 @@ def _records_of_run(lake: Lake) -> DataFrame:
     if not (since and earlier_runs):
         return replace(lake, span=TimeSpan(None, end)).read(OBSERVED_ROUTES.name)
 
-    new_loads = _loads_unseen_by(lake, earlier_runs)
-    start = _start_of_unseen_records(earlier_runs, new_loads, since)
+    last_run_start = max(run["started_at"] for run in earlier_runs)
+    loads = lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist()
+    new_loads = [load for load in loads if load[c.LOADED_AT] and load[c.LOADED_AT] > last_run_start]
+    # Unreported records normally start with the last put of the earlier runs, unless a later load
+    # has older ones. A load that does not say counts from the start of the period.
+    last_seen_put = max(run[NEWEST_PUT_TIME] for run in earlier_runs)
+    start = min([last_seen_put, *(load[FIRST_RECORD] or since for load in new_loads)])
     records = replace(lake, span=TimeSpan(start, end)).read(OBSERVED_ROUTES.name)
     if is_known_empty(records):
         return records
-    is_from_period_on = F.unix_micros(c.PUT_TIME) >= to_epoch_micros(since)
-    return records.where(_is_newly_loaded(new_loads) | is_from_period_on)
-
-
-def _loads_unseen_by(lake: Lake, runs: Sequence[Row]) -> list[Row]:
-    """Return the loads of MQ's records that came after the last of some runs had started."""
-    last_run_start = max(run["started_at"] for run in runs)
-    loads = lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist()
-    return [load for load in loads if load[c.LOADED_AT] and load[c.LOADED_AT] > last_run_start]
-
-
-def _start_of_unseen_records(
-    earlier_runs: Sequence[Row], new_loads: Sequence[Row], period_start: datetime
-) -> datetime:
-    """Return the time from which there can be records that no earlier job has reported.
-
-    That is normally the last put of the `earlier_runs`. It is earlier if one of the `new_loads`,
-    which came after those runs, has older records. A load that does not say counts from
-    `period_start`.
-    """
-    last_seen_put: datetime = max(run[NEWEST_PUT_TIME] for run in earlier_runs)
-    first_new_records: list[datetime] = [load[FIRST_RECORD] or period_start for load in new_loads]
-    return min([last_seen_put, *first_new_records])
-
-
-def _is_newly_loaded(new_loads: Sequence[Row]) -> Column:
-    """Select the records of some loads, and those that another program wrote without a load."""
+    # Another program may have written records without a load.
     load_ids = [load[LOAD_ID] or "" for load in new_loads]
-    return F.coalesce(LOAD_ID, F.lit("")).isin("", *load_ids)
+    is_newly_loaded = F.coalesce(LOAD_ID, F.lit("")).isin("", *load_ids)
+    is_from_period_on = F.unix_micros(c.PUT_TIME) >= to_epoch_micros(since)
+    return records.where(is_newly_loaded | is_from_period_on)
 
 
 def _has_failed() -> Column:
-    """Select the records that have a reason code other than 0."""
     return F.coalesce(c.REASON, F.lit(0)) != 0
 
 
@@ -344,9 +314,6 @@ def _uncounted(inquiry: Inquiry, hourly: Sequence[_Failures]) -> Iterator[_Failu
 
     Each failing message in the counts explains one record of the same queue manager and hour.
     Possible probes of a queue that no message is put to are left out.
-
-    `hourly` has the recorded failures by queue and hour. Each result keeps only the number of
-    records that remain unexplained.
     """
     counts = _counts_covering(inquiry, hourly)
     counted = _counted_failures(counts)
@@ -431,9 +398,6 @@ def _assumes_binding(records: DataFrame, counts: Counts, paths_of: OpenPaths) ->
 
     Routing takes the queue's DEFBIND if MQ did not record the option. The result is true if each
     failing message depends on such a binding, and would arrive with BIND_NOT_FIXED.
-
-    Args:
-        paths_of: takes a snapshot's ID, and returns an object that follows puts through it.
     """
     failing = _with_known_binds(_failing_messages(counts), records)
     # `binds` means that a failing message may depend on a binding.
@@ -443,9 +407,11 @@ def _assumes_binding(records: DataFrame, counts: Counts, paths_of: OpenPaths) ->
         return False
     # The binding is to blame only if the same puts would arrive without it.
     targets = failing.select(c.SNAPSHOT_ID, *_TARGET).distinct().collect()
-    return all(
-        _arrives_unbound(paths_of(snapshot_id), qmgr, queue) for snapshot_id, qmgr, queue in targets
-    )
+    for snapshot_id, qmgr, queue in targets:
+        put = Put(qmgr, queue, bind=Bind.NOT_FIXED.value)
+        if any(ending.is_harm for ending in paths_of(snapshot_id).flows([put])[put].endings):
+            return False
+    return True
 
 
 def _with_known_binds(failing: DataFrame, records: DataFrame) -> DataFrame:
@@ -455,13 +421,6 @@ def _with_known_binds(failing: DataFrame, records: DataFrame) -> DataFrame:
     is_put = F.isnull(c.INBOUND_CHANNEL) & F.isnotnull(c.PUT_SEQ)
     targets = records.where(is_put).groupBy(*_TARGET).agg(F.count(c.BIND).alias("known_binds"))
     return failing.join(targets, _TARGET, "left")
-
-
-def _arrives_unbound(paths: Paths, qmgr: str, queue: str) -> bool:
-    """Return whether a put with BIND_NOT_FIXED comes to no harm on any of its routes."""
-    put = Put(qmgr, queue, bind=Bind.NOT_FIXED.value)
-    flow = paths.flows([put])[put]
-    return not any(ending.is_harm for ending in flow.endings)
 
 
 def _failing_messages(counts: Counts) -> DataFrame:

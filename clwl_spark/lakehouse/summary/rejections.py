@@ -66,7 +66,6 @@ def rejected_puts(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def _join_days(days: Iterable[_Rejected]) -> list[_Rejected]:
-    """Merge the counts of one error that are at most a day apart."""
     stretches: list[_Rejected] = []
     for day in sorted(days):
         if stretches and _continues(stretches[-1], day):
@@ -151,10 +150,7 @@ def _rejected_rows(inquiry: Inquiry) -> Iterator[DataFrame]:
 
 
 def _explain_no_snapshot(catalog: SnapshotCatalog, first: int, last: int) -> tuple[str, str]:
-    """Return why the puts between two times had no snapshot, and how to fix it.
-
-    `first` and `last` are the times of the first and the last put, in microseconds.
-    """
+    """Return why the puts between two times, in microseconds, had no snapshot, and the fix."""
     covering = catalog.in_force(last)
     # If a valid snapshot covers the puts now, it came only after they were routed.
     if covering:

@@ -11,7 +11,6 @@ Source: SEMANTICS S7.
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from datetime import datetime
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -25,7 +24,7 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.vocabulary import RouteSource
 from clwl_spark.routing.paths.model import HARMFUL
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
@@ -95,19 +94,15 @@ def needing_uses(
     # So few messages may really have taken another channel, unless all of those were silent too.
     needing = []
     for use in uses:
-        silent_channels = _silent_channels(silences, silence.qmgr, from_epoch_micros(use.sent_at))
+        time = from_epoch_micros(use.sent_at)
+        silent_channels = {
+            other.hop_name
+            for other in silences
+            if other.qmgr == silence.qmgr and other.since <= time < other.until
+        }
         if use.is_recorded or silent_channels.issuperset(routes.get(use.plan_id, ())):
             needing.append(use)
     return needing
-
-
-def _silent_channels(silences: Sequence[Silence], qmgr: str, time: datetime) -> set[str]:
-    """Return the names of a queue manager's channels that are silent at a time."""
-    return {
-        silence.hop_name
-        for silence in silences
-        if silence.qmgr == qmgr and silence.since <= time < silence.until
-    }
 
 
 def met_silences(inquiry: Inquiry) -> list[Doubt]:
@@ -177,13 +172,13 @@ def _uses(
 
     uses = defaultdict(list)
     for row in _sum_by_plan(met).collect():
-        silence = silences[row[_NUMBER]]
-        uses[silence].append(_as_use(row.asDict()))
+        sums = row.asDict()
+        sums["is_bound_elsewhere"] = bool(sums["is_bound_elsewhere"])
+        uses[silences[sums[_NUMBER]]].append(Use(sums["plan"], **pick(sums, Use._fields[1:])))
     return uses
 
 
 def _sum_by_plan(hops: DataFrame) -> DataFrame:
-    """Sum the hops that meet a silence to the fields of a `Use`, for each silence and plan."""
     first = _first_departure()
     last = _last_departure()
     # A row counts for `choices` only if all its messages leave in the silence, and none is bound.
@@ -267,19 +262,6 @@ def _as_table(silences: Sequence[Silence]) -> pa.Table:
     )
 
 
-def _as_use(sums: Row) -> Use:
-    return Use(
-        plan_id=sums["plan"],
-        first_put=sums["first_put"],
-        last_put=sums["last_put"],
-        sent_at=sums["sent_at"],
-        messages=sums["messages"],
-        choices=sums["choices"],
-        is_recorded=sums["is_recorded"],
-        is_bound_elsewhere=bool(sums["is_bound_elsewhere"]),
-    )
-
-
 def _is_silent(time: Column) -> Column:
     """Return whether a time is within the silence that a row of hops was joined to."""
     return (time >= F.col("since")) & (time < F.col("until"))
@@ -302,7 +284,6 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
 
 
 def _detail_and_remedy(silence: Silence, messages: int) -> tuple[str, str]:
-    """Return the text of the doubt about a silence that messages met, and what to do about it."""
     qmgr = silence.qmgr
     channel = silence.channel
     time = format_timestamp(silence.event_time, "seconds")

@@ -70,7 +70,6 @@ def _with_reasons(
 
 
 def _quarantine_reason(head: SnapshotHead, failed_gates: Mapping[str, list[str]]) -> str:
-    """Return why a snapshot is quarantined. `failed_gates` has the failed gates by snapshot ID."""
     if head.being_written:
         return "it is only partly written"
     # If no gate has failed, its status must have been set in some other way.

@@ -1,8 +1,4 @@
-"""Find from when the results that `lakehouse/derived.py` refreshes are out of date.
-
-A *cause* says why results are out of date, and from which put time on. *Evidence* means the
-snapshots and events that show when waits end.
-"""
+"""Find from when the results that `lakehouse/derived.py` refreshes are out of date."""
 
 from collections.abc import Iterator
 
@@ -25,10 +21,12 @@ def stale_results(inquiry: Inquiry) -> Iterator[Doubt]:
     if not lake.exists(SNAPSHOTS.name):
         return
     # The causes are listed in the order in which the results are derived from each other.
-    causes = _outdated_timelines(lake)
-    causes += stale_causes(lake)
-    causes += _outdated_corrections(lake)
-    causes += _outdated_waits(lake)
+    causes = [
+        *_outdated_timelines(lake),
+        *stale_causes(lake),
+        *_outdated_corrections(lake),
+        *_outdated_waits(lake),
+    ]
     if not causes:
         return
 

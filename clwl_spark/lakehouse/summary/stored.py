@@ -5,7 +5,7 @@ whenever doubts are stored. Those of PERIOD_FINDERS are found only for one perio
 ones of other periods have to be kept.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
 
@@ -52,9 +52,16 @@ def store_doubts(
     lake = inquiry.whole_lake
     stored = stored_doubts(lake)
     doubts = _all_doubts(inquiry, stored, new_doubts, changed)
-    current = _with_times_found(_unexpired(lake, doubts), stored)
+    # Without any doubts, the horizon need not be read. Of several with one key, the last is kept.
+    retained = TimeSpan(horizon(lake) if doubts else None)
+    by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
+    now = datetime.now(UTC)
+    first_found = {doubt.key: found_at for doubt, found_at in stored.items()}
+    current = {doubt: first_found.get(key, now) for key, doubt in by_key.items()}
     if current != stored:
-        _replace_all(lake, current)
+        rows = [asdict(doubt) | {FOUND_AT: found_at} for doubt, found_at in current.items()]
+        table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_DOUBTS.name))
+        lake.overwrite(STORED_DOUBTS.name, table)
     store_coverage(lake, inquiry.coverage)
     return current
 
@@ -77,7 +84,13 @@ def _all_doubts(
     """
     unchecked = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
     if changed:
-        unchecked = _with_changes_checked_again(unchecked, inquiry, changed)
+        unchecked = [
+            doubt
+            for doubt in unchecked
+            if doubt.kind not in CHANGE_DOUBTS or not doubt.span.overlaps(changed)
+        ]
+        of_period = Inquiry(inquiry.context.for_all_time().during(changed))
+        unchecked += find_doubts(of_period, CHANGE_DOUBTS, is_stored=True)
     period_doubts = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
     # This inquiry has no period. It reuses the volume check, which would need weeks of counts.
     all_time = Inquiry(
@@ -87,47 +100,6 @@ def _all_doubts(
         known_coverage=inquiry.coverage,
     )
     return [*unchecked, *period_doubts, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
-
-
-def _unexpired(lake: Lake, doubts: Sequence[Doubt]) -> list[Doubt]:
-    """Return the doubts to keep: one for each key, and none about deleted puts.
-
-    The horizon is the put time before which the lake's messages were deleted. If several doubts
-    have the same key, the last one is kept.
-    """
-    # Without any doubts, the horizon need not be read.
-    retained = TimeSpan(horizon(lake) if doubts else None)
-    by_key = {doubt.key: doubt for doubt in doubts if doubt.span.overlaps(retained)}
-    return list(by_key.values())
-
-
-def _with_times_found(
-    doubts: Sequence[Doubt], stored: Mapping[Doubt, datetime]
-) -> dict[Doubt, datetime]:
-    """Give each doubt the time when one with its key was first stored, or else the current time."""
-    now = datetime.now(UTC)
-    first_found = {doubt.key: found_at for doubt, found_at in stored.items()}
-    return {doubt: first_found.get(doubt.key, now) for doubt in doubts}
-
-
-def _with_changes_checked_again(
-    doubts: Sequence[Doubt], inquiry: Inquiry, period: TimeSpan
-) -> list[Doubt]:
-    """Return the doubts, with those about changed definitions in `period` found afresh."""
-    others = [
-        doubt
-        for doubt in doubts
-        if doubt.kind not in CHANGE_DOUBTS or not doubt.span.overlaps(period)
-    ]
-    of_period = Inquiry(inquiry.context.for_all_time().during(period))
-    return others + find_doubts(of_period, CHANGE_DOUBTS, is_stored=True)
-
-
-def _replace_all(lake: Lake, doubts: dict[Doubt, datetime]) -> None:
-    """Replace all rows of `stored_doubts` with these doubts and the times when they were found."""
-    rows = [asdict(doubt) | {FOUND_AT: found_at} for doubt, found_at in doubts.items()]
-    table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_DOUBTS.name))
-    lake.overwrite(STORED_DOUBTS.name, table)
 
 
 def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:

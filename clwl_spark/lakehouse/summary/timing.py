@@ -87,7 +87,9 @@ def unproven_outages(inquiry: Inquiry) -> Iterator[Doubt]:
     """
     yield from _met_gaps(inquiry, DoubtKind.UNPROVEN_OUTAGE, _OUTAGE_TEXTS)
     yield from met_silences(inquiry)
-    yield from _possible_overflows(inquiry)
+    # A wait is over the limit if the queue was full, provided that the outage lasted (P65).
+    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, lambda col: col(IS_OVER_LIMIT)):
+        yield possible_overflow(qmgr, xmitq, span, count)
     yield from _shrunken_backlogs(inquiry)
 
 
@@ -153,7 +155,11 @@ def _met_gaps(
     gaps = without_explained_runs(inquiry.whole_lake, gaps)
     if not gaps.num_rows:
         return
-    hops = read_hops() if read_hops else _hops_in_doubt(inquiry)
+    if read_hops:
+        hops = read_hops()
+    else:
+        # A message is not in doubt if MQ has recorded its end.
+        hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
     totals = _sum_by_gap(hops, frame_from_arrow(inquiry.lake.spark, gaps))
     for _snapshot_id, gap_kind, qmgr, subject, gap_start, first, last, count in totals.collect():
         time = format_timestamp(from_epoch_micros(gap_start), "seconds")
@@ -169,14 +175,6 @@ def _met_gaps(
             subject=subject,
             size=count,
         )
-
-
-def _hops_in_doubt(inquiry: Inquiry) -> DataFrame:
-    """Return the period's hops that a gap can make uncertain, as they are after their waits.
-
-    A message is not in doubt if MQ has recorded its end.
-    """
-    return undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
 
 
 def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
@@ -213,16 +211,6 @@ def _sum_by_gap(hops: DataFrame, gaps: DataFrame) -> DataFrame:
         .groupBy(c.SNAPSHOT_ID, c.KIND, c.QMGR, c.OBJECT)
         .agg(F.min(since), F.min(FIRST_PUT), F.max(LAST_PUT), F.sum(WEIGHT))
     )
-
-
-def _possible_overflows(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each transmission queue that an outage of unknown length may have filled.
-
-    Source: SEMANTICS P65.
-    """
-    # IS_OVER_LIMIT marks a wait for which the queue was full, provided that the outage lasted.
-    for qmgr, xmitq, span, count in _waits_by_queue(inquiry, lambda col: col(IS_OVER_LIMIT)):
-        yield possible_overflow(qmgr, xmitq, span, count)
 
 
 def _shrunken_backlogs(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -262,9 +250,9 @@ def _waits_by_queue(
     """
     lake = inquiry.lake
     # Return early if no message has waited, in the whole lake or else in this period.
-    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
-        return
-    if not inquiry.counts.has_held:
+    if not (
+        lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name) and inquiry.counts.has_held
+    ):
         return
     waits = where(inquiry.whole_lake.read(HELD_PATHS.name), kind)
     if is_known_empty(waits):

@@ -206,20 +206,12 @@ def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
         next_capture = periods[capture_id].next if capture_id in periods else None
         if not next_capture:
             continue
-        for finding in _findings_between(inquiry, capture_id, next_capture.snapshot_id, gaps):
+        before = Network(Snapshot.of(lake, capture_id))
+        pair = CapturePair(before, Network(Snapshot.of(lake, next_capture.snapshot_id)))
+        for finding in (*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)):
             findings_by_gap[finding.gap, finding.wording].append(finding)
     for findings in findings_by_gap.values():
         yield _as_doubt(findings, inquiry.span)
-
-
-def _findings_between(
-    inquiry: Inquiry, capture_id: str, next_capture_id: str, gaps: Sequence[Gap]
-) -> list[_Finding]:
-    """Find the messages between two captures that would end differently after an open change."""
-    before = Network(Snapshot.of(inquiry.whole_lake, capture_id))
-    after = Network(Snapshot.of(inquiry.whole_lake, next_capture_id))
-    pair = CapturePair(before, after)
-    return [*_compare(inquiry, pair, gaps), *_overflows(inquiry, pair, gaps)]
 
 
 def open_changes(inquiry: Inquiry) -> list[Gap]:
@@ -262,10 +254,7 @@ def _as_doubt(findings: Sequence[_Finding], checked: TimeSpan) -> Doubt:
 
 
 def _compare(inquiry: Inquiry, pair: CapturePair, gaps: Sequence[Gap]) -> list[_Finding]:
-    """Return the messages between two captures that would end differently after an open change.
-
-    Their puts are followed with and without the changes of `gaps`, and the results are compared.
-    """
+    """Return the messages between two captures that would end differently after an open change."""
     intervals = _affected_intervals(inquiry, pair, gaps)
     if not intervals:
         return []
@@ -282,8 +271,13 @@ def _affected_intervals(
     # change only a channel's status are left out.
     steps = timeline_starts(snapshot_catalog(inquiry.whole_lake).refs)
     step_starts = [from_epoch_micros(step.valid_from) for step in steps]
-    bounds = _interval_bounds(gaps, step_starts)
-    counts = count_puts(inquiry, _with_objects_of_both(pair), bounds, _length_limits(pair))
+    edges = {time for gap in gaps for time in (gap.since, gap.until) if time}
+    bounds = sorted(edges | {time for time in step_starts if min(edges) < time < max(edges)})
+    # `count_puts` counts undefined names together, so it gets every name of either capture.
+    without_deletions = [change for change in pair.differences if not change.is_deletion]
+    known = apply_differences(pair.before.snapshot, without_deletions)
+    rows = (row for change in pair.differences for row in (*change.old, *change.new))
+    counts = count_puts(inquiry, known, bounds, length_limits(row.get(c.MAXMSGL) for row in rows))
 
     intervals = []
     for index, traffic in sorted(counts.items()):
@@ -297,25 +291,6 @@ def _affected_intervals(
             in_force = steps[max(bisect_right(step_starts, since) - 1, 0)].snapshot_id
             intervals.append(_Interval(since, until, in_force, changes, in_scope, traffic))
     return intervals
-
-
-def _with_objects_of_both(pair: CapturePair) -> Snapshot:
-    """Build a snapshot that defines every name that either capture does.
-
-    `count_puts` needs it to keep those names apart, as it counts undefined names together.
-    """
-    without_deletions = [change for change in pair.differences if not change.is_deletion]
-    return apply_differences(pair.before.snapshot, without_deletions)
-
-
-def _interval_bounds(gaps: Sequence[Gap], step_starts: Sequence[datetime]) -> list[datetime]:
-    """Return the sorted times that divide the gaps into intervals in which nothing changes.
-
-    They are the start and end of each gap, and the `step_starts` of the snapshots in between.
-    """
-    gap_edges = {time for gap in gaps for time in (gap.since, gap.until) if time}
-    between = {time for time in step_starts if min(gap_edges) < time < max(gap_edges)}
-    return sorted(gap_edges | between)
 
 
 def _open_changes(
@@ -337,10 +312,7 @@ def _open_changes(
 def _follow(
     intervals: Sequence[_Interval], rule_set: RuleSet, source: TableSource
 ) -> list[_Finding]:
-    """Return the messages of each interval that would end differently with its open changes.
-
-    Each put is followed twice: through the snapshot as it is, and with those changes applied.
-    """
+    """Return the messages of each interval that would end differently with its open changes."""
 
     @lru_cache(maxsize=4)
     def paths_with(snapshot_id: str, changes: frozenset[Difference]) -> Paths:
@@ -409,17 +381,16 @@ def _obstructed_shares(
     opened = {hop.place.object_name for hop in possible.hops}
     shares: dict[Gap, float] = defaultdict(float)
     for crossing, share in _crossings_with_shares(possible):
-        new_causes = _new_causes(crossing, known_doubts)
+        new_causes = {
+            doubt.cause
+            for doubt in crossing.doubts
+            if (crossing.link, doubt.cause) not in known_doubts
+        }
         obstacle = _likeliest_obstacle(changes, crossing.link, new_causes, opened)
         if obstacle is not None:
             shares[changes[obstacle]] += share
     for gap, share in shares.items():
         yield _Share(gap, _MAY_BE_SHUT_OUT, min(share, 1.0))
-
-
-def _new_causes(crossing: Crossing, known: set[tuple[Link, str]]) -> set[str]:
-    """Return the causes of a crossing's doubts, except those that are `known` for its link."""
-    return {doubt.cause for doubt in crossing.doubts if (crossing.link, doubt.cause) not in known}
 
 
 def _crossings_with_shares(flow: Flow) -> Iterator[tuple[Crossing, float]]:
@@ -481,19 +452,14 @@ def _excess_at_peaks(inquiry: Inquiry, gap: Gap, limit: int) -> Iterator[_Findin
     backlogs = _backlogs(inquiry, gap)
     for backlog in backlogs:
         # The queue is deepest when a backlog's last message is put.
-        excess = _depth_at(backlog.last_put, backlogs) - limit
+        peak = backlog.last_put
+        depth = sum(other.messages for other in backlogs if other.first_put <= peak < other.left_at)
+        excess = depth - limit
         since = max(from_epoch_micros(backlog.first_put), gap.since)
         until = from_epoch_micros(backlog.last_put + 1)
         is_in_period = since < until and TimeSpan(since, until).overlaps(inquiry.span)
         if excess > 0 and is_in_period:
             yield _Finding(gap, _MAY_HAVE_FAILED[GapKind(gap.kind)], since, until, excess)
-
-
-def _depth_at(time: int, backlogs: Sequence[_Backlog]) -> int:
-    """Sum the backlogs that have begun at a time, and have not yet left their queue."""
-    return sum(
-        backlog.messages for backlog in backlogs if backlog.first_put <= time < backlog.left_at
-    )
 
 
 def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:
@@ -596,9 +562,3 @@ def _count_alike(
         .groupBy("interval", "exceeded", c.BIND, c.PERSISTENT, *REQUEST)
         .agg(F.max(length).alias(GREATEST), F.count(F.lit(1)).alias(COUNT))
     )
-
-
-def _length_limits(pair: CapturePair) -> list[int]:
-    """Return the message lengths at which a changed object's old or new MAXMSGL refuses puts."""
-    rows = (row for change in pair.differences for row in (*change.old, *change.new))
-    return length_limits(row.get(c.MAXMSGL) for row in rows)

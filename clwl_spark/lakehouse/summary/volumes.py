@@ -128,26 +128,17 @@ def find_shortfalls(
         if by_hour:
             first_hour = max(since, known_until.get(name, since))
             shortfalls += _Sender(_Puts(by_hour), total, rule).shortfalls((name,), first_hour)
-    _add_missing_days(shortfalls, total, since, rule)
-
-    expected = [shortfall for shortfall in shortfalls if set(shortfall.senders).isdisjoint(ignored)]
-    return _merge_common_silences(expected, total)
-
-
-def _add_missing_days(
-    shortfalls: list[Shortfall], total: "_Puts", since: int, rule: VolumeRule
-) -> None:
-    """Append to `shortfalls` the days on which nobody put, unless they are reported already.
-
-    Senders that are each too small to be missed can still show together that a day is missing. The
-    search starts at the hour `since`.
-    """
-    whole_feed = _Sender(total, total, rule)
-    for shortfall in whole_feed.shortfalls((), since):
-        is_reported = any(_overlap(shortfall, other) for other in shortfalls)
+    # Senders that are each too small to be missed can still show together that a day is missing.
+    for shortfall in _Sender(total, total, rule).shortfalls((), since):
+        is_reported = any(
+            shortfall.since < other.until and other.since < shortfall.until for other in shortfalls
+        )
         is_missing_day = not shortfall.puts and total.silent_hours_around(shortfall.since) >= HOURS
         if is_missing_day and not is_reported:
             shortfalls.append(shortfall)
+
+    expected = [shortfall for shortfall in shortfalls if set(shortfall.senders).isdisjoint(ignored)]
+    return _merge_common_silences(expected, total)
 
 
 def has_stopped(senders: Mapping[str, PutsByHour], now: int, rule: VolumeRule) -> bool:
@@ -182,13 +173,11 @@ class _Puts:
         return self.by_hour.get(hour, 0)
 
     def between(self, since: int, until: int) -> int:
-        """Return the number of puts from the hour `since` to the start of `until`."""
         first = bisect_left(self.hours, since)
         end = bisect_left(self.hours, until, first)
         return self._running_totals[end] - self._running_totals[first]
 
     def hours_between(self, since: int, until: int) -> list[int]:
-        """Return the hours that have puts, from `since` to the start of `until`."""
         return self.hours[bisect_left(self.hours, since) : bisect_left(self.hours, until)]
 
     def first_from(self, hour: int) -> int | None:
@@ -552,10 +541,6 @@ def _sum_of(senders: Mapping[str, PutsByHour]) -> _Puts:
     return _Puts(total)
 
 
-def _overlap(one: Shortfall, other: Shortfall) -> bool:
-    return one.since < other.until and other.since < one.until
-
-
 def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> list[Shortfall]:
     """Merge the shortfalls that lie in the same silence of all senders, and sort the result.
 
@@ -575,7 +560,6 @@ def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> l
 
 
 def _as_one_silence(parts: Collection[Shortfall]) -> Shortfall:
-    """Combine several senders' shortfalls from a time in which nobody put anything."""
     return Shortfall(
         senders=tuple(name for part in parts for name in part.senders),
         since=min(part.since for part in parts),

@@ -114,7 +114,6 @@ def parse_sql_file(content: str, file: str) -> SqlFile:
 
 
 def _parse_header(lines: Iterable[str], file: str) -> dict[str, str]:
-    """Return the keys and values of a file's leading comment lines. `file` names it in errors."""
     header: dict[str, str] = {}
     key = ""
     for number, line in enumerate(lines, 1):

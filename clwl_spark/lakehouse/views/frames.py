@@ -1,8 +1,4 @@
-"""Open the views as DataFrames.
-
-`NamedFrames` holds DataFrames and queries under temporary names, so that SQL can read them.
-`Counts` has a period's routed messages as weighted rows, and supplies the views named `counted_*`.
-"""
+"""Open the views as DataFrames."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -115,18 +111,14 @@ def _register_views(
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None,
 ) -> None:
-    """Add to `sources` all tables and views that some queries read.
-
-    Args:
-        get_rule_set: returns the rules with which to compute the plans of later hops, which the
-            lake does not store; None = leave those out.
-    """
+    """Add to `sources` all tables and views that some queries read."""
     lake = counts.lake
     # `views` are those whose SQL has to run, and `inputs` all else that they and the queries read.
     needed = {view.name for sql in queries for view in required_views(sql, _SUPPLIED)}
     kept = read_kept_types(lake) if PUTS in needed else {}
     views = _view_queries(needed - _SUPPLIED, kept, lake_zone(lake))
-    inputs = _inputs_of(queries, views)
+    inputs = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
+    inputs -= views.keys()
 
     # Counts and computed rows take the place of some inputs. The others are read from the lake.
     frames = _counted_frames(counts, inputs)
@@ -137,15 +129,6 @@ def _register_views(
         frames |= {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates}
     frames |= _read_tables(lake, inputs - frames.keys())
     _add_all(sources, frames, views)
-
-
-def _inputs_of(queries: Sequence[str], views: Mapping[str, str]) -> set[str]:
-    """Return the names of the tables and views that have to be supplied for some queries to run.
-
-    `views` has the SQL of the views that they use. Their sources are included, but they are not.
-    """
-    sources = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
-    return sources - views.keys()
 
 
 def _read_tables(lake: Lake, names: set[str]) -> dict[str, DataFrame]:
@@ -187,7 +170,9 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
         "counted_hops": lambda: _as_view("counted_hops", counts.hops),
         "counted_current": lambda: _as_view("counted_current", current_in_parts(counts)),
         "quarantined_periods": lambda: quarantined_frame(lake),
-        "current_hops": lambda: _as_view("current_hops", _with_hex_ids(current_hops(lake))),
+        "current_hops": lambda: _as_view(
+            "current_hops", current_hops(lake).withColumn("message_id", F.hex("message_id"))
+        ),
         "counted_held": lambda: _as_view("counted_held", held_counts(lake)),
         "counted_lengths": lambda: counts.lengths,
         # The counts that are supplied below include these outcomes.
@@ -210,11 +195,6 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
 def _as_view(name: str, rows: DataFrame) -> DataFrame:
     """Select the columns that a view declares, in order, from the rows that stand in for it."""
     return rows.select(*all_views()[name].columns)
-
-
-def _with_hex_ids(hops: DataFrame) -> DataFrame:
-    """Convert the message IDs to hexadecimal, which is how the views show them."""
-    return hops.withColumn("message_id", F.hex("message_id"))
 
 
 def _doubts_of_period(lake: Lake) -> DataFrame:

@@ -127,11 +127,16 @@ def _warn_not_updated(lake: Lake, error: Exception) -> None:
 
 def is_own_view(lake: Lake, name: str) -> bool:
     """Return whether the lake's catalog has a view with this name that clwl created."""
+    return _COMMENT_JOINT in (_comment(lake, name) or "")
+
+
+def _comment(lake: Lake, name: str) -> str | None:
+    """Return the comment of a table or view in the catalog; None if there is no such object."""
     full_name = name_in_catalog(lake.root, name)
     catalog = lake.spark.catalog
     if not catalog.tableExists(full_name):
-        return False
-    return _COMMENT_JOINT in (catalog.getTable(full_name).description or "")
+        return None
+    return catalog.getTable(full_name).description or ""
 
 
 def _is_stored_and_outdated(lake: Lake, name: str) -> bool:
@@ -139,17 +144,14 @@ def _is_stored_and_outdated(lake: Lake, name: str) -> bool:
 
     A kept column with another type counts as lacking, and so does a date in another time zone.
     """
-    full_name = name_in_catalog(lake.root, name)
-    if not lake.spark.catalog.tableExists(full_name):
-        return False
-    comment = lake.spark.catalog.getTable(full_name).description or ""
+    comment = _comment(lake, name) or ""
     # All of our views have this phrase in their comment. One without it is the user's own.
     if _COMMENT_JOINT not in comment:
         return False
     if not comment.endswith(f"{_ZONE_JOINT}{lake_zone(lake)}"):
         return True
 
-    description = lake.spark.sql(f"DESCRIBE TABLE {full_name}").collect()
+    description = lake.spark.sql(f"DESCRIBE TABLE {name_in_catalog(lake.root, name)}").collect()
     stored_types = {column: data_type for column, data_type, *_ in description}
     kept_types = read_kept_types(lake) if name == PUTS else {}
     has_all_columns = stored_types.keys() >= all_views()[name].columns.keys()
@@ -160,10 +162,8 @@ def _is_stored_and_outdated(lake: Lake, name: str) -> bool:
 def _require_own_views(lake: Lake) -> None:
     """Raise if the catalog has a table or view of the user's under the name of one of our views."""
     for name in (*all_views(), *(view.name for view in _ledger_views(lake.name_of))):
-        full_name = name_in_catalog(lake.root, name)
-        if not lake.spark.catalog.tableExists(full_name):
-            continue
-        if _COMMENT_JOINT not in (lake.spark.catalog.getTable(full_name).description or ""):
+        comment = _comment(lake, name)
+        if comment is not None and _COMMENT_JOINT not in comment:
             raise ForeignTableError(lake, name, "it is not one of clwl's views")
 
 

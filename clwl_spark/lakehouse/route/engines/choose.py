@@ -2,9 +2,6 @@
 
 Both engines use the same plans, routing state and choice, so a lake can switch between runs. Every
 command asks and most route nothing, so this module loads no engine.
-
-A run resumes the batch of a killed one, or restates a past period, or routes new messages. Its
-`checkpoint` names the folder of its Spark stream, and is blank if it has none.
 """
 
 from dataclasses import dataclass

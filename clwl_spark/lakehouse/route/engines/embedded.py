@@ -4,12 +4,10 @@ It shares the intake, blocks, buckets, kernel and writers with the Spark engine.
 
 A batch is routed in three steps, whose tasks are in `tasks`. *Pack* reads the *splits*, which are
 ranges of the message files, and sorts their messages into *blocks* by *bucket*, a group of sending
-queue managers. *Write* turns the answers into Parquet files. A queue manager's *facts* are its
-plans and other routing data, as JSON. A *walk* follows each message over all of its hops. Its
-buckets are slices of time, and it is routed in the three `routing.walk.stages`.
+queue managers. *Write* turns the answers into Parquet files. A walk's buckets are slices of time,
+and it is routed in the three `routing.walk.stages`.
 
-A variable `walk` is None if only first hops are routed. The walk's *legs* are the hops that
-messages can take. A *suspect* is a message that may be a duplicate.
+A variable `walk` is None if only first hops are routed. A *suspect* may be a duplicate.
 """
 
 import shutil
@@ -83,7 +81,7 @@ from clwl_spark.mq.algorithm import choose
 from clwl_spark.mq.algorithm.compiled import INTERPRETED_STEPS
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.routing.choice.bucket import SAVED_SCHEMA
-from clwl_spark.routing.choice.duplicates import RoutedKeys, SpilledKeys
+from clwl_spark.routing.choice.duplicates import RoutedKeys
 from clwl_spark.routing.links.starts import START_SCHEMA
 from clwl_spark.routing.links.transitions import WalkPlan, bound_routes
 from clwl_spark.routing.options import RouteOptions
@@ -224,7 +222,6 @@ class EmbeddedResult:
 
     @property
     def summary(self) -> RunSummary:
-        """The routed batch's counts of messages, outcomes and rejections."""
         return self.batch.summary(self.packed, self.routed)
 
     @property
@@ -265,7 +262,6 @@ class EmbeddedResult:
         return pa.Table.from_batches(counter.count(self._read_blocks()), COUNTED_SCHEMA)
 
     def _read_blocks(self) -> Iterator[pa.RecordBatch]:
-        """Yield the routed blocks from their temporary files, one row at a time."""
         return map(BytesFile.as_row, chain.from_iterable(self.routed.blocks.values()))
 
     def results(self, table: str, *, missing_only: bool) -> Results:
@@ -341,7 +337,13 @@ class _EmbeddedBatch:
         # The messages are therefore packed again, with that key.
         add_keys = walk.starts if walk else puts.class_map()
         if add_keys:
-            slices = self._slices(packed, pending.rows) if walk else None
+            slices = None
+            if walk:
+                samples = [sample for result in packed for sample in result.samples]
+                slices = Slices()
+                if samples:
+                    count = self._slice_count(pending.rows)
+                    slices = Slices.of_sample(count, pa.concat_tables(samples))
             tasks = [replace(task, add_keys=add_keys, slices=slices) for task in tasks]
             packed = list(self.engine.workers.do(pack, tasks, here=in_process))
 
@@ -389,18 +391,15 @@ class _EmbeddedBatch:
         return packed, self._distinct_puts(packed, rule_set)
 
     def _distinct_puts(self, packed: Sequence[PackResult], rule_set: RuleSet) -> DistinctPuts:
-        """Combine the puts that each pack task found."""
         # A walk's puts have further columns, with the message options that later hops depend on.
         schema = START_SCHEMA if self.run.hop_limit else counted_requests([]).schema
         read_requests = partial(packed_requests, packed, schema)
         return combine_puts(read_requests, self.lake, rule_set)
 
     def _fits_in_process(self, rows: int) -> bool:
-        """Return whether this many messages are few enough to route without worker processes."""
         return rows <= HERE_ROWS
 
     def _bucket_count(self, rows: int) -> int:
-        """Return how many hash buckets to divide the senders into; one without workers."""
         return 1 if self._fits_in_process(rows) else self.run.buckets
 
     def _slice_count(self, rows: int) -> int:
@@ -408,13 +407,6 @@ class _EmbeddedBatch:
         if self._fits_in_process(rows) or self.options.message_exit:
             return 1
         return self.engine.workers.processes * _TASKS_PER_WORKER
-
-    def _slices(self, packed: Sequence[PackResult], rows: int) -> Slices:
-        """Cut a walk's slices from the samples that the first pass has taken, if any."""
-        samples = [sample for result in packed for sample in result.samples]
-        if not samples:
-            return Slices()
-        return Slices.of_sample(self._slice_count(rows), pa.concat_tables(samples))
 
     def _pack_tasks(self, pending: PendingMessages) -> list[PackTask]:
         """Return the worker tasks that read the message files and group messages by sender."""
@@ -429,7 +421,8 @@ class _EmbeddedBatch:
         # A new ID makes each worker forget which requests it has reported for an earlier batch.
         packing_id = uuid.uuid4().hex
         is_sampled = is_walked and self._slice_count(pending.rows) > 1
-        groups = group_by_rows(pending.splits, self._rows_per_task(pending.rows))
+        share = pending.rows // (self.engine.workers.processes * _TASKS_PER_WORKER)
+        groups = group_by_rows(pending.splits, min(_TASK_ROWS, max(share, _MIN_TASK_ROWS)))
         return [
             PackTask(
                 splits=splits,
@@ -443,11 +436,6 @@ class _EmbeddedBatch:
             )
             for index, splits in enumerate(groups)
         ]
-
-    def _rows_per_task(self, rows: int) -> int:
-        """Return how many messages each pack task should read, in a batch of `rows` messages."""
-        share = rows // (self.engine.workers.processes * _TASKS_PER_WORKER)
-        return min(_TASK_ROWS, max(share, _MIN_TASK_ROWS))
 
     def _plan_and_gather_facts(
         self, requests: Mapping[int, Request], maker: PlanMaker
@@ -540,9 +528,13 @@ class _EmbeddedBatch:
         if not routed.suspects:
             return routed
 
-        earlier_keys = self._look_up_suspects(routed)
+        # Look up which suspects earlier batches have routed. Their keys stay in a temporary file.
+        suspects = chain.from_iterable(routed.suspects.values())
+        file = self._scratch_file("routed-keys")
+        keys = routed_in_parts(self.lake, self.run, suspects, self.options.worker_memory_mib, file)
+        by_id = self.run.duplicates_by_id
         repeated_tasks = [
-            _with_earlier_keys(task, earlier_keys, self.run)
+            replace(task, earlier_keys=RoutedKeys(only_keys(keys, task.facts), by_id))
             for task in tasks
             if task.bucket in routed.suspects
         ]
@@ -550,15 +542,6 @@ class _EmbeddedBatch:
         return RoutedBuckets.merged(
             [routed, self._route_buckets(repeated_tasks, shared, rows, "again")]
         )
-
-    def _look_up_suspects(self, routed: RoutedBuckets) -> dict[str, list[SpilledKeys]]:
-        """Return, by queue manager, the possible duplicates that earlier batches have routed.
-
-        Their keys stay in a temporary file, and the result has only their places in it.
-        """
-        suspects = chain.from_iterable(routed.suspects.values())
-        file = self._scratch_file("routed-keys")
-        return routed_in_parts(self.lake, self.run, suspects, self.options.worker_memory_mib, file)
 
     def _route_buckets(
         self, buckets: Sequence[BucketTask], shared: RouteTask, rows: int, name: str
@@ -617,7 +600,8 @@ class _EmbeddedBatch:
         """Return the numbers of messages routed and rejected, and the batch's duration so far."""
         # Invalid messages are rejected during packing. Duplicates are packed as valid, and rejected
         # during routing.
-        valid, invalid = _count_packed(packed)
+        valid = sum(block.messages for result in packed for block in result.blocks)
+        invalid = sum(block.messages for result in packed for block in result.rejected)
         duplicates = sum(map(len, chain.from_iterable(routed.duplicates.values())))
         peaks = [routed.peak_mib, *(result.peak_mib for result in packed)]
         return replace(
@@ -630,28 +614,7 @@ class _EmbeddedBatch:
         )
 
     def _scratch_file(self, name: str) -> str:
-        """Return the path for a named file in the routing workers' temporary folder."""
         return str(self.engine.workers.folder / name)
-
-
-def _with_earlier_keys(
-    task: BucketTask, keys: Mapping[str, list[SpilledKeys]], run: Run
-) -> BucketTask:
-    """Return a routing task that knows which of its senders' suspects are real duplicates.
-
-    `keys` has, by queue manager, the keys of the suspects that earlier batches have routed.
-    """
-    return replace(task, earlier_keys=RoutedKeys(only_keys(keys, task.facts), run.duplicates_by_id))
-
-
-def _count_packed(packed: Iterable[PackResult]) -> tuple[int, int]:
-    """Return the numbers of valid and of invalid messages that packing has found."""
-    valid = 0
-    invalid = 0
-    for result in packed:
-        valid += sum(block.messages for block in result.blocks)
-        invalid += sum(block.messages for block in result.rejected)
-    return valid, invalid
 
 
 def balance_buckets(buckets: Iterable[BucketTask], parts: int) -> list[tuple[BucketTask, ...]]:
@@ -675,13 +638,7 @@ def bucket_tasks(
     facts: Mapping[str, str],
     states: Mapping[str, bytes],
 ) -> list[BucketTask]:
-    """Build a routing task for each hash bucket of sending queue managers that has messages.
-
-    Args:
-        buckets: how many hash buckets there are.
-        facts: each queue manager's possible routes, as JSON.
-        states: each queue manager's routing state, if it has one.
-    """
+    """Build a routing task for each of so many hash `buckets` of senders that has messages."""
     all_blocks = chain.from_iterable(result.blocks for result in packed)
     blocks_by_bucket = group_by(all_blocks, attrgetter("bucket"))
     qmgrs_by_bucket = group_by(sorted(facts), lambda qmgr: bucket_for_qmgr(qmgr, buckets))

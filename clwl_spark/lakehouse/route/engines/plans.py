@@ -3,14 +3,8 @@
 Spark's code generation costs about 2 s, and interpreting about 1 ms per request, so small sets of
 requests are interpreted.
 
-A *plan* has the possible routes of one *request*, which is a distinct put. A queue manager's
-*facts* are its plans and other routing data, as JSON. The *survey* is Spark's first pass over the
-new messages. It finds their distinct puts, and the *clean* columns, whose values need no
-normalization.
-
-Names that all route alike form a *class*, and share a plan. A *walk* is a run with a `hop_limit`,
-which follows each message over all of its hops. A run's `refs` are its snapshots. A *note* is a
-folder through which a micro-batch passes rows to the driver.
+The *survey* is Spark's first pass over the new messages. It finds their distinct puts, and the
+*clean* columns, whose values need no normalization.
 
 Source: SEMANTICS 2 to 4 (plans), C1 (resets).
 """
@@ -115,11 +109,7 @@ class FactsCache:
         return cached.plan_ids if cached is not None and cached.refs == run.refs else frozenset()
 
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
-        """Cache the facts for the next run, if table versions are known.
-
-        The versions are those of the tables that the facts come from. Without them, a later run
-        could not check that the facts are up to date.
-        """
+        """Cache the facts for the next run, if table versions are known."""
         self._cached = None
         versions = table_versions(lake, _FACT_SOURCES)
         if versions is not None:
@@ -207,10 +197,7 @@ class PlanProvider:
             self._plan(requests)
 
     def _add_puts(self, puts: DistinctPuts) -> dict[int, Request]:
-        """Add puts to those that the batch needs, and return their requests.
-
-        The keys of the result are plan IDs.
-        """
+        """Add puts to those that the batch needs, and return their requests."""
         self._classes = puts.classes or self._classes
         self._puts.append(puts.rows.cast(self._no_puts.schema))
         requests = puts.requests
@@ -312,8 +299,8 @@ class PlanProvider:
         self._plan(self._add_puts(puts))
         if self._cached is not None:
             # The cached facts lack the new plans, so they must be read again. The plans that came
-            # from the cache are not in `_used_plan_ids`. An empty set makes `_plan_scope` ask for
-            # all stored plans.
+            # from the cache are not in `_used_plan_ids`. An empty set makes `facts` ask for all
+            # stored plans.
             self._cached = None
             self._used_plan_ids = frozenset()
 
@@ -353,33 +340,22 @@ class PlanProvider:
         """
         if self._cached is not None:
             return self._cached
-        with self._interpreting_if_few():
-            return self._gather_and_cache_facts()
-
-    def _gather_and_cache_facts(self) -> DataFrame:
-        """Read each sender's possible routes and other routing data, and cache the frame."""
-        scope = self._plan_scope()
-        gathered = gather_facts(_with_derived_history(self._lake), scope)
-        facts = frame_from_arrow(self._lake.spark, gathered.facts)
-        # A scope without IDs has all stored plans. Those must not be cached, because this run has
-        # not checked the history resets of all of them.
-        if scope.plan_ids:
-            self._facts_cache.keep(self._lake, self._run, replace(gathered, facts=facts))
-        return facts
-
-    def _plan_scope(self) -> PlanScope:
-        """Return which snapshots and plans the facts of this run must include.
-
-        The plans of the last run are included too, so that they stay cached.
-        """
-        snapshot_ids = [snapshot.snapshot_id for snapshot in self._run.refs]
-        # No IDs means all plans. A resumed run needs those, as its survey may have skipped puts.
+        # The last run's plans are included, so that they stay cached. No IDs means all plans. A
+        # resumed run needs those, as its survey may have skipped puts.
         plan_ids: frozenset[int] = frozenset()
         if self._used_plan_ids and not self._run.resumed:
             plan_ids = self._used_plan_ids | self._facts_cache.plan_ids(self._run)
-        return PlanScope(
-            snapshot_ids, plan_ids, self._run.semantics.by_factor, self._maker.timelines
-        )
+        snapshot_ids = [snapshot.snapshot_id for snapshot in self._run.refs]
+        by_factor = self._run.semantics.by_factor
+        scope = PlanScope(snapshot_ids, plan_ids, by_factor, self._maker.timelines)
+        with self._interpreting_if_few():
+            gathered = gather_facts(_with_derived_history(self._lake), scope)
+            facts = frame_from_arrow(self._lake.spark, gathered.facts)
+            # All stored plans must not be cached, because this run has not checked the history
+            # resets of all of them.
+            if plan_ids:
+                self._facts_cache.keep(self._lake, self._run, replace(gathered, facts=facts))
+        return facts
 
 
 def drop_candidates_without_plan(lake: Lake) -> None:

@@ -8,14 +8,8 @@ block's *header* is that row without its bulky data. A micro-batch that cannot b
 one of the errors below, and leaves what the retry needs in a `Note`. The driver catches these
 errors, so their texts are seen only if that fails.
 
-A *plan* has the possible routes of one distinct put, and a queue manager's *facts* are its plans
-and other routing data, as JSON. Names that all route alike form a *class*, and share a plan. A
-*bucket* is a group of sending queue managers that are routed together.
-
-A run with a `hop_limit` is a *walk*: it follows each message over all of its hops. A variable
-`walk` holds what was prepared for that, and is None if only first hops are routed. The walk's
-*legs* are the hops that messages can take. A run that `restates` routes a past period again,
-without a stream. With NO_OPERATOR, the stream keeps no routing state in its checkpoint.
+A variable `walk` is None if only first hops are routed. A run that `restates` routes a past period
+again, without a stream. With NO_OPERATOR, the stream keeps no routing state in its checkpoint.
 """
 
 import shutil
@@ -507,13 +501,11 @@ class _MicroBatch:
         `messages` as it had then. `run.upto` is where it ends now, and `self.run` has what was
         recorded.
         """
-        messages_when_finished = self.run.written
-        recorded_end = self.run.upto
-        was_finished = messages_when_finished is not None
-        if was_finished and messages_when_finished != messages:
+        if self.run.written is None:
+            if self.run.upto != run.upto:
+                write_end(self.lake, run)
+        elif self.run.written != messages:
             raise self._checkpoint_behind_error(run.batch_id)
-        if not was_finished and recorded_end != run.upto:
-            write_end(self.lake, run)
 
     def _check_all_routed(self, blocks: DataFrame, headers: Sequence[Row]) -> None:
         """Raise if messages were held back, lack a plan, or may be duplicates."""
@@ -522,14 +514,26 @@ class _MicroBatch:
         held = sum(header[MESSAGES] for header in headers if header[KIND] == KIND_HELD)
         check_none_stranded(held)
 
-        plan_ids: list[int] = []
-        for header in headers:
-            if header[KIND] == KIND_MISSING:
-                plan_ids += missing_plan_ids(bytes(header[DATA]))
-        self._report_missing_plans(plan_ids)
+        plan_ids = [
+            (plan_id,)
+            for header in headers
+            if header[KIND] == KIND_MISSING
+            for plan_id in missing_plan_ids(bytes(header[DATA]))
+        ]
+        if plan_ids:
+            self.missing.write(frame_from_rows(self.lake.spark, plan_ids, self.missing.schema))
+            raise PlansMissingError(
+                f"internal error: {len(plan_ids)} sets of routes were not calculated in advance. "
+                "Please report this as a bug"
+            )
 
         if any(header[KIND] == KIND_LOOKUP for header in headers):
-            raise self._report_suspects(blocks.where(F.col(KIND) == KIND_LOOKUP))
+            keys = blocks.where(F.col(KIND) == KIND_LOOKUP).select(DATA)
+            self.suspects.write(keys.mapInArrow(unpack_rows, self.suspects.schema))
+            raise DuplicatesAskedError(
+                "internal error: some messages were not checked for duplicates. Please report "
+                "this as a bug"
+            )
 
     def _spread(self, blocks: DataFrame, outcomes: int) -> DataFrame:
         """Distribute the blocks of routed messages evenly over the tasks that unpack them.
@@ -593,10 +597,7 @@ class _MicroBatch:
             )
 
     def _checkpoint_behind_error(self, batch: int) -> ClwlError:
-        """Build the error for a Spark checkpoint that is older than the lake's tables.
-
-        `batch` is the ID of the batch that Spark has offered.
-        """
+        """Build the error for a checkpoint that offers `batch`, and is older than the tables."""
         if self.run.taken is None:  # Only the checkpoint knew the progress, so no new one can help.
             return self._foreign_checkpoint_error(batch)
         return CheckpointLostError(
@@ -605,33 +606,12 @@ class _MicroBatch:
         )
 
     def _foreign_checkpoint_error(self, batch: int) -> LakeStateError:
-        """Build the error that Spark's checkpoint and table `runs` are at different batches.
-
-        `batch` is the checkpoint's batch.
-        """
+        """Build the error that Spark's checkpoint is at `batch`, and table `runs` at another."""
         return LakeStateError(
             f"Spark's streaming checkpoint in {self.lake.checkpoint_root} is at batch {batch}, "
             f"but the lake's log of routing runs (table runs) is at batch {self.run.batch_id}, so "
             "one of them was lost or copied. Restore both from the same backup, or start again "
             "in a new lake"
-        )
-
-    def _report_missing_plans(self, plan_ids: Sequence[int]) -> None:
-        """If some puts have no routes yet, save their plan IDs for the driver and raise."""
-        if plan_ids:
-            rows = [(plan_id,) for plan_id in plan_ids]
-            self.missing.write(frame_from_rows(self.lake.spark, rows, self.missing.schema))
-            raise PlansMissingError(
-                f"internal error: {len(plan_ids)} sets of routes were not calculated in advance. "
-                "Please report this as a bug"
-            )
-
-    def _report_suspects(self, blocks: DataFrame) -> DuplicatesAskedError:
-        """Save the keys of possible duplicate messages for the driver; return the retry error."""
-        self.suspects.write(blocks.select(DATA).mapInArrow(unpack_rows, self.suspects.schema))
-        return DuplicatesAskedError(
-            "internal error: some messages were not checked for duplicates. Please report this "
-            "as a bug"
         )
 
 
@@ -765,7 +745,6 @@ class _SparkResult:
         return pa.Table.from_batches([batch.cast(schema) for batch in batches], schema)
 
     def _blocks_of_kind(self, kind: str) -> DataFrame:
-        """Select the router's output rows of one kind, such as outcomes or rejections."""
         return self.blocks.where(F.col(KIND) == kind)
 
 
@@ -780,7 +759,6 @@ def _collect_headers(blocks: DataFrame) -> list[Row]:
 
 
 def _summarize(run: Run, headers: Sequence[Row]) -> RunSummary:
-    """Build a run's summary from the message counts of its routed blocks."""
     summary = summarize_blocks(run, [header[STATISTICS] for header in headers])
     rejected = sum(header[MESSAGES] for header in headers if header[KIND] == KIND_REJECTS)
     # Only the blocks of results and of rejects add to this sum. Held blocks cancel each other.

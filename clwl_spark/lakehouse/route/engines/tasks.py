@@ -30,7 +30,6 @@ from clwl_spark import tables
 from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.route.output import (
     Destination,
-    SplitAnswers,
     ordered_answers,
     write_file,
     write_walked,
@@ -263,11 +262,7 @@ class _PackCache:
 
 @lru_cache(maxsize=1)
 def _requests_seen(_packing: str, refs: tuple[SnapshotRef, ...]) -> _PackCache:
-    """Return this process's cache of validated requests.
-
-    `_packing` identifies the batch. It is only a key for `lru_cache`, so that each batch starts
-    with an empty cache.
-    """
+    """Return this process's cache of requests. `_packing` gives each batch an empty one."""
     return _PackCache(Requests.under(refs))
 
 
@@ -306,7 +301,10 @@ class _Packer:
             routable, rejected = split_off_rejects(messages)
             self._store_routable(routable, split)
             if rejected.num_rows:
-                self._store_rejected(rejected, split)
+                # Only the keys were read so far, but a rejected message is stored whole. Its block
+                # is never routed, so its bucket is blank.
+                rows = rejected_rows(split, rejected[SPLIT_ROW].to_numpy(), rejected[REJECT])
+                self.result.rejected.append(self._store_block(reject_block("", rows)))
 
     def _store_routable(self, messages: pa.Table, split: Split) -> None:
         """Divide valid messages into blocks by bucket, and append those to the task's file."""
@@ -324,14 +322,6 @@ class _Packer:
             # Any other block only asks for a sender's routes, which this engine supplies anyway.
             if block[KIND] == KIND_MESSAGES:
                 self.result.blocks.append(self._store_block(block))
-
-    def _store_rejected(self, rejected: pa.Table, split: Split) -> None:
-        """Append a split's invalid messages to the task's file, for `rejected_messages`."""
-        positions = rejected[SPLIT_ROW].to_numpy()
-        # Only the keys were read so far, but a rejected message is stored whole. Its block is never
-        # routed, so its bucket is blank.
-        block = reject_block("", rejected_rows(split, positions, rejected[REJECT]))
-        self.result.rejected.append(self._store_block(block))
 
     def _read(self, split: Split) -> Iterator[pa.Table]:
         """Yield a split's messages to pack, in the first or the second pass over the batch.
@@ -373,12 +363,10 @@ class _Packer:
             self._store_requests(counted_requests(requests))
 
     def _store_requests(self, requests: pa.Table) -> None:
-        """Append some distinct puts to the task's file, from which they are read for planning."""
         stored = _store_bytes(self._file, self._task.file, {DATA: to_ipc(requests)})
         self.result.requests.append(stored)
 
     def _store_block(self, block: Mapping[str, Any]) -> WaitingBlock:
-        """Append a block's keys and payload to the file, and return their location."""
         parts = {KEYS: block[KEYS], PAYLOAD: block[PAYLOAD]}
         stored = _store_bytes(self._file, self._task.file, parts)
         return WaitingBlock(block[BUCKET], block[SPLIT], block[MESSAGES], stored)
@@ -424,7 +412,6 @@ class BucketTask:
 
     @property
     def messages(self) -> int:
-        """The number of messages to route."""
         return sum(block.messages for block in self.blocks)
 
 
@@ -461,7 +448,6 @@ class StageBlock:
     stored: BytesFile
 
     def read(self) -> RoutedBlock:
-        """Read the block back from its temporary file."""
         parts = self.stored.read()
         return RoutedBlock(
             self.kind, self.messages, parts[DATA], payload=parts[PAYLOAD], split=self.split
@@ -519,7 +505,6 @@ class RoutedBuckets:
 
     @classmethod
     def merged(cls, results: Iterable["RoutedBuckets"]) -> "RoutedBuckets":
-        """Combine the results of several tasks."""
         total = cls()
         for result in results:
             total.add(result)
@@ -554,7 +539,11 @@ def _route_bucket(
     for block in blocks:
         # Every request was planned before routing, so no plan can be missing.
         if block.kind == KIND_MISSING:
-            raise _missing_plans_error(block)
+            plan_ids = missing_plan_ids(block.data)
+            raise LakeStateError(
+                f"internal error: {len(plan_ids)} stored sets of routes are missing, including "
+                f"plan_id {plan_ids[:3]}. Please report this as a bug"
+            )
         if block.kind == KIND_LOOKUP:
             suspects.append(SpilledKeys.write(block.data, file))
         else:
@@ -607,14 +596,6 @@ def _collect_stage(blocks: Iterable[RoutedBlock], path: str) -> RoutedBuckets:
     return result
 
 
-def _missing_plans_error(block: RoutedBlock) -> LakeStateError:
-    plan_ids = missing_plan_ids(block.data)
-    return LakeStateError(
-        f"internal error: {len(plan_ids)} stored sets of routes are missing, including "
-        f"plan_id {plan_ids[:3]}. Please report this as a bug"
-    )
-
-
 def _collect_block(
     block: RoutedBlock, routed: RoutedBuckets, file: BufferedWriter, path: str
 ) -> None:
@@ -661,11 +642,10 @@ def write(task: WriteTask) -> DataFile:
     if is_walked:
         walked = (block.as_row() for _, blocks in task.splits for block in blocks)
         return write_walked(task.reader, walked, task.destination, task.name)
-    return write_file(_read_answers(task), task.destination, task.name)
-
-
-def _read_answers(task: WriteTask) -> Iterator[tuple[Split, SplitAnswers]]:
-    """Yield each split of a task with its answers, which are read only when they are needed."""
-    for name, blocks in task.splits:
-        split = Split.named(name)
-        yield split, ordered_answers(split, [block.read() for block in blocks])
+    # Each split's answers are read only when they are needed.
+    splits = ((Split.named(name), blocks) for name, blocks in task.splits)
+    answers = (
+        (split, ordered_answers(split, [block.read() for block in blocks]))
+        for split, blocks in splits
+    )
+    return write_file(answers, task.destination, task.name)

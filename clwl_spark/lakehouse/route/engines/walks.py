@@ -1,12 +1,4 @@
-"""Plan the walk of a lake's batch, for either engine.
-
-A *walk* follows each message over all of its hops. Its *starts* are the distinct first puts of the
-batch, and its *legs* are the hops that messages can take from there.
-
-A *plan* has the possible routes of one put, and a queue manager's *facts* are its plans and other
-routing data, as JSON. A `WalkPlan` is built from the plans of all hops. These are made and cached
-in memory, as `InMemoryPlans`.
-"""
+"""Plan the walk of a lake's batch, for either engine."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -137,16 +129,7 @@ def _plan_on_copy(  # noqa: PLR0913, PLR0917
     bound: pa.Table,
     source: TableSource,
 ) -> tuple[PlannedWalk, set[int], CachedPlans]:
-    """Plan a walk on a copy of the cached plans.
-
-    Return the walk, the plan IDs of its first hops, and the copy with the new plans.
-
-    Args:
-        refs: the run's snapshots, in order.
-        puts: the batch's distinct first puts.
-        bound: the routes that handles and groups are bound to when the batch starts.
-        source: has the snapshots' tables.
-    """
+    """Plan a walk on a copy of the cached plans."""
     plans = InMemoryPlans(source, replace(rule_set, is_onward=True))
     plans.restore(cached)
     walk = plan_walk(puts, plans, refs, paths_by_snapshot(source, rule_set), hop_limit, bound)

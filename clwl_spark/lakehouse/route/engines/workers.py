@@ -50,7 +50,6 @@ class Workers:
 
     @property
     def folder(self) -> Path:
-        """The temporary folder through which the worker processes exchange data."""
         return self._temporary.path
 
     def do(

@@ -85,25 +85,19 @@ def _gaps_after(run: Row, gaps: list[HopGap], committed_batch: int) -> list[HopG
     stored_hops = 0 if has_lost_hops else (run[HOP_LIMIT] or 0)
     if run[RESTATES] and stored_hops:
         start = Period.from_text(run[RESTATES]).start
-        gaps = [gap for gap in gaps if _survives_restatement(gap, start, stored_hops)]
+        # A restatement to more hops starts early enough to close every gap with fewer, unless the
+        # gap's messages are deleted. Such a gap is therefore dropped whatever its time.
+        gaps = [
+            gap
+            for gap in gaps
+            if gap.stored_hops >= stored_hops and start is not None and gap.since < start
+        ]
 
     lacks_hops = run[CUT_OFF_PATHS] or not stored_hops
     if has_messages and lacks_hops:
         oldest = run[OLDEST_PUT_TIME]
         gaps = [*gaps, HopGap(FIRST if oldest is None else to_epoch_micros(oldest), stored_hops)]
     return gaps
-
-
-def _survives_restatement(gap: HopGap, start: int | None, stored_hops: int) -> bool:
-    """Return whether a gap remains after `stored_hops` hops were routed again from `start` on.
-
-    `start` is a put time, and None for the whole lake.
-    """
-    # A restatement to more hops starts early enough to close every gap with fewer, unless the gap's
-    # messages are deleted. Such a gap is therefore dropped whatever its time.
-    has_as_many_hops = gap.stored_hops >= stored_hops
-    starts_earlier = start is not None and gap.since < start
-    return has_as_many_hops and starts_earlier
 
 
 def record_lost_hops(lake: Lake) -> None:
