@@ -193,13 +193,11 @@ def _repeat_restarts(
     A channel or listener that the change restarted keeps the changed definitions until it is
     restarted again. Yields the key of each channel and listener that is handled in this way.
     """
+    verbs_by_object: dict[QmgrObject, list[str]] = {}
     for statement in changed:
         is_refresh = statement.words == ("REFRESH", "SECURITY") and not statement.is_removed
         if is_refresh and statement.qmgr in scripts:
             scripts[statement.qmgr].commands.append(statement.quotable)
-
-    verbs_by_object: dict[QmgrObject, list[str]] = {}
-    for statement in changed:
         key = statement.key
         operates = statement.verb in ("START", "STOP") and key.kind in ("channel", "listener")
         if operates and key.name and not statement.is_removed:
@@ -207,22 +205,15 @@ def _repeat_restarts(
     for key, verbs in verbs_by_object.items():
         is_restarted = "STOP" in verbs or key in added
         if verbs[-1] == "START" and is_restarted:
-            _add_restart(scripts, key, is_added=key in added)
+            script = scripts.setdefault(key.qmgr, ChangeScript()).commands
+            stop = commands.command("STOP", key.kind.upper(), key.name)
+            # The script stops it already if it was stopped before the change.
+            if stop not in script:
+                script.insert(0, stop)
+                # An added object is only stopped, because MQ does not delete one that runs.
+                if key not in added:
+                    script.append(commands.command("START", key.kind.upper(), key.name))
             yield key
-
-
-def _add_restart(scripts: dict[str, ChangeScript], key: QmgrObject, *, is_added: bool) -> None:
-    """Stop an object at the start of its script, and start it again at the end."""
-    qmgr, kind, name = key
-    script = scripts.setdefault(qmgr, ChangeScript()).commands
-    stop = commands.command("STOP", kind.upper(), name)
-    # The script already stops this object, as when it was stopped before the change.
-    if stop in script:
-        return
-    script.insert(0, stop)
-    # An added object is only stopped, because MQ does not delete one that runs.
-    if not is_added:
-        script.append(commands.command("START", kind.upper(), name))
 
 
 def _restore_channels(

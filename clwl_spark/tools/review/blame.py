@@ -53,7 +53,6 @@ class Blame:
     """Attributes the differences between flows to edits."""
 
     def __init__(self, edits: Sequence[Edit], networks: Sequence[Network]) -> None:
-        """Take the edits, and the networks before and after them."""
         self._networks = networks
         self._every_edit = edits
         # Only these edits can change a route. Authority records and other attributes can still
@@ -74,7 +73,15 @@ class Blame:
         With `ending`, they are those that cause that particular failure.
         """
         # If an obstacle on a channel explains the ending, only the edits behind it are to blame.
-        obstacles = _obstacles_causing(ending, change.after) if ending else set()
+        obstacles: set[Obstacle] = set()
+        if ending:
+            fault = (ending.cause, ending.owner, ending.object)
+            obstacles = {
+                obstacle
+                for crossing in change.after.crossings
+                for obstacle in crossing.check.obstacles
+                if (obstacle.cause, obstacle.owner, obstacle.object) == fault
+            }
         edits = [edit for obstacle in obstacles for edit in self.edits_behind_obstacle(obstacle)]
         if not edits:
             blamed = set(self._edits_behind_path(change, ending))
@@ -86,7 +93,12 @@ class Blame:
 
         Only the hops that exist both before and after the change are examined.
         """
-        pairs = _common_hops(change)
+        earlier = {flow_hop.hop.place: flow_hop for flow_hop in change.before.flow_hops}
+        pairs = {
+            flow_hop.hop.place: _HopPair(earlier[flow_hop.hop.place], flow_hop)
+            for flow_hop in change.after.flow_hops
+            if flow_hop.hop.place in earlier
+        }
         if ending:
             blamed = self._edits_behind_ending(change, ending, pairs)
         else:
@@ -195,22 +207,15 @@ class Blame:
             # A queue's status appears or disappears with the queue.
             roots = roots or self._edits_of([edit.qmgr], [edit.name], "queue")
         elif edit.kind == "chstatus" and _is_retrying(edit):
-            roots = roots or self._edits_behind_retrying(edit.name)
+            # Blame a changed CONNAME or SSLCIPH. Otherwise all senders retry for the same reason.
+            edits = self._by_name[edit.name]
+            of_connection = [
+                other
+                for other in edits
+                if other.kind == "channel" and {"CONNAME", "SSLCIPH"} & {*other.keywords}
+            ]
+            roots = roots or of_connection or list(filter(_is_retrying, edits))
         return roots or [edit]
-
-    def _edits_behind_retrying(self, channel: str) -> list[Edit]:
-        """Return the edits to blame for a channel that is now RETRYING.
-
-        They are those that change its CONNAME or SSLCIPH. If there are none, they are its RETRYING
-        statuses on all senders, because those retry for the same reason.
-        """
-        edits = self._by_name[channel]
-        of_connection = [
-            edit
-            for edit in edits
-            if edit.kind == "channel" and {"CONNAME", "SSLCIPH"} & {*edit.keywords}
-        ]
-        return of_connection or list(filter(_is_retrying, edits))
 
     def _edits_of(self, qmgrs: Iterable[str], names: Iterable[str], *kinds: str) -> list[Edit]:
         """Return the changed MQ objects of these kinds and names on these queue managers."""
@@ -264,7 +269,9 @@ class Blame:
         xmitqs = {link.xmitq for link in flow_hops.links}
         names = _with_targets([put.object_qmgr, put.object_name, *xmitqs], put.qmgr, self._networks)
         yield from self._edits_of([put.qmgr], names, "queue")
-        if _depends_on_queue_status(flow_hops):
+        transfers = (*flow_hops.before.transfers, *flow_hops.after.transfers)
+        causes = {transfer.ending.cause for transfer in transfers if transfer.ending}
+        if causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"}:
             yield from self._edits_of([put.qmgr], names, "qstatus")
         # An edit of an instance on another host counts only if it can affect the choice.
         hosts = {host for host, _ in flow_hops.routes}
@@ -293,27 +300,6 @@ class Blame:
         for string in strings:
             if string is not None:
                 yield from (edit for edit in self._edits if _is_topic_above(edit, string))
-
-
-def _common_hops(change: FlowChange) -> dict[Put, _HopPair]:
-    """Return the hops that a flow has both before and after the change, by their put."""
-    earlier = {flow_hop.hop.place: flow_hop for flow_hop in change.before.flow_hops}
-    return {
-        flow_hop.hop.place: _HopPair(earlier[flow_hop.hop.place], flow_hop)
-        for flow_hop in change.after.flow_hops
-        if flow_hop.hop.place in earlier
-    }
-
-
-def _obstacles_causing(ending: Ending, flow: Flow) -> set[Obstacle]:
-    """Return the problems on a flow's channels that have the same cause and object as an ending."""
-    fault = (ending.cause, ending.owner, ending.object)
-    return {
-        obstacle
-        for crossing in flow.crossings
-        for obstacle in crossing.check.obstacles
-        if (obstacle.cause, obstacle.owner, obstacle.object) == fault
-    }
 
 
 def _can_cause(edit: Edit, obstacle: Obstacle, objects: set[tuple[str, str]]) -> bool:
@@ -358,13 +344,6 @@ def _steers_by_status(edit: Edit) -> bool:
     Balancing treats RUNNING and INACTIVE alike, so one side must have another status.
     """
     return any(side.get("STATUS") not in ("RUNNING", "INACTIVE") for side in edit.sides)
-
-
-def _depends_on_queue_status(flow_hops: _HopPair) -> bool:
-    """Return whether a hop ends because of a queue's depth, or of whether it is open for input."""
-    transfers = (*flow_hops.before.transfers, *flow_hops.after.transfers)
-    causes = {transfer.ending.cause for transfer in transfers if transfer.ending}
-    return bool(causes & {"QUEUE_FULL", "NO_READER", "STRAY_QUEUE"})
 
 
 def _subscriptions(flow_hop: FlowHop) -> set[Subscription]:

@@ -168,15 +168,13 @@ class NewFaults:
         }
         for obstacle in obstacles:
             if _without_value(obstacle.fault) not in shown:
-                yield _obstacle_concern(obstacle, self._edits_to_blame(obstacle))
-
-    def _edits_to_blame(self, obstacle: Obstacle) -> list[Edit]:
-        """Return the edits behind an obstacle, or else ever wider guesses."""
-        return (
-            self.blame.edits_behind_obstacle(obstacle)
-            or _edits_named(_as_finding(obstacle), self.edits)
-            or [edit for edit in self.edits if edit.qmgr == obstacle.owner]
-        )
+                # If no edit is known to be behind it, make ever wider guesses.
+                edits = (
+                    self.blame.edits_behind_obstacle(obstacle)
+                    or _edits_named(_as_finding(obstacle), self.edits)
+                    or [edit for edit in self.edits if edit.qmgr == obstacle.owner]
+                )
+                yield _obstacle_concern(obstacle, edits)
 
     def of_dead_letter_authority(self) -> Iterator[Concern]:
         """Yield each receiving channel whose user may use the old DEADQ, but not the new one."""
@@ -294,18 +292,14 @@ class NewFaults:
         earlier = quarantine_findings(self.effect.before.network.snapshot, old_rejects)
         for gate in dict.fromkeys(failures):
             if gate not in earlier:
-                yield self._new_gate_failure(gate)
+                failure = _described_gate(gate, "would quarantine the result")
+                own = (edit for edit in self.edits if edit.name == gate.object)
+                causes = (edit.cause for edit in own if not edit.is_status)
+                yield _as_change(Kind.GATE, Verdict.HARM, failure, causes)
             # This gate fails if the files define no queue manager, as when they have only ALTER
             # commands. Those are checked one by one, so the failure is not reported.
             elif gate.kind != "queue_managers.some":
                 yield self._old_gate_failure(gate)
-
-    def _new_gate_failure(self, gate: Finding) -> Finding:
-        failure = _described_gate(gate, "would quarantine the result")
-        causes = (
-            edit.cause for edit in self.edits if edit.name == gate.object and not edit.is_status
-        )
-        return _as_change(Kind.GATE, Verdict.HARM, failure, causes)
 
     def _old_gate_failure(self, gate: Finding) -> Concern:
         """Report a failure that existed before, and so makes predictions unreliable.
@@ -545,7 +539,6 @@ def _as_finding(obstacle: Obstacle) -> Finding:
 
 
 def _transmission_queues(flow: Flow) -> set[tuple[str, str]]:
-    """Return the queue manager and name of each transmission queue that a flow passes."""
     return {(crossing.link.qmgr, crossing.link.xmitq) for crossing in flow.crossings}
 
 

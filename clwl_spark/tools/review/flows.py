@@ -199,7 +199,8 @@ class FlowReview:
 
         # A shift of shares is reported only if nothing more important explains it.
         is_explained = any(difference.kind != Kind.NO_READER for difference in differences)
-        moved = _moved_share(change)
+        # Each moved message counts twice here: where it used to arrive, and where it arrives now.
+        moved = min(sum(abs(shift.gain) for shift in share_shifts(change).values()) / 2, 1.0)
         if moved and not (change.is_new or is_explained):
             differences.append(_Difference(Kind.SHIFTED, Verdict.OK, change, moved))
         return differences
@@ -291,9 +292,11 @@ class FlowReview:
         for ending, share in destinations.items():
             if not self._takes_over_messages(change, ending, shifts):
                 continue
+            is_new = not shifts[ending.qmgr, ending.queue].old
             if not _is_another_instance(change, ending, lost):
                 yield _Difference(Kind.DIVERTED, Verdict.HARM, change, share, ending)
-            elif _intercepts(change, ending, shifts):
+            elif is_new and any(hop.place.qmgr == ending.qmgr for hop in change.before.hops):
+                # It keeps messages that used to pass through its host.
                 # Every new host of a cluster queue keeps its own puts. That is harm only if the
                 # recorded traffic shows that it makes some.
                 is_unused_own_put = ending.qmgr == change.put.qmgr and not change.messages
@@ -304,9 +307,13 @@ class FlowReview:
         """Return whether a destination gains messages, other than by a mere shift of shares."""
         if not self._gains_share(ending, shifts):
             return False
-        was_destination = shifts[ending.qmgr, ending.queue].old
-        if was_destination and not self._replaces_another(change, ending, shifts):
-            return False
+        if shifts[ending.qmgr, ending.queue].old:
+            # A queue that already got some messages is a diversion only if the change redirects the
+            # put to it, and empties an old destination.
+            is_emptied = any(not shift.new for shift in shifts.values())
+            may_be_replaced = is_emptied and not change.new_harm
+            if not (may_be_replaced and self.blame.is_redirected(change.after, ending)):
+                return False
         # A streaming queue's copies only follow their messages, if those moved.
         is_copy = ending not in change.after.eventual
         return not is_copy or change.before.endings == change.after.endings
@@ -318,15 +325,6 @@ class FlowReview:
         hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
         gain = sum(shifts.get((host, ending.queue), _NO_SHIFT).gain for host in hosts)
         return ending.has_arrived and shift.new > shift.old and gain >= SHARE_TOLERANCE
-
-    def _replaces_another(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
-        """Return whether the change redirects a put to `ending` and empties an old destination.
-
-        A queue that already got some messages then counts as a diversion, and not as a shift of
-        shares.
-        """
-        is_emptied = any(not shift.new for shift in shifts.values())
-        return not change.new_harm and is_emptied and self.blame.is_redirected(change.after, ending)
 
     def _new_single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
         """Yield the puts whose paths have more single points of failure after the change."""
@@ -383,13 +381,6 @@ def _by_ending(
         yield _Difference(own_kind, verdict, change, share, ending)
 
 
-def _moved_share(change: FlowChange) -> float:
-    """Return the share of a put's messages that arrives somewhere else after the change."""
-    # Each moved message counts twice here: where it used to arrive, and where it arrives now.
-    moved = sum(abs(shift.gain) for shift in share_shifts(change).values())
-    return min(moved / 2, 1.0)
-
-
 def _is_another_instance(change: FlowChange, ending: Ending, lost: set[str]) -> bool:
     """Return whether a new destination is only another instance of a queue that loses messages.
 
@@ -398,12 +389,6 @@ def _is_another_instance(change: FlowChange, ending: Ending, lost: set[str]) -> 
     """
     is_copy = ending not in change.after.eventual
     return ending.queue in lost and (is_copy or _is_balanced(change.after, ending))
-
-
-def _intercepts(change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
-    """Return whether a new destination keeps messages that used to pass through its host."""
-    is_new = not shifts[ending.qmgr, ending.queue].old
-    return is_new and any(hop.place.qmgr == ending.qmgr for hop in change.before.hops)
 
 
 def _had_fault(change: FlowChange, ending: Ending, share: float) -> bool:
@@ -606,12 +591,10 @@ def describe_path(flow: Flow, ending: Ending) -> list[str]:
 
 
 def _describe_destination(ending: Ending) -> str:
-    """Name the queue on which messages end, as in `ORDERS on QM1`."""
     return Put("", ending.queue or "a subscriber's queue", ending.qmgr).target
 
 
 def _describe_shifts(change: FlowChange) -> str:
-    """List the hosts whose shares of a put change most."""
     shifts = share_shifts(change)
     places = sorted(shifts, key=lambda place: -abs(shifts[place].gain))
     parts = [

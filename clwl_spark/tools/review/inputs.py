@@ -234,7 +234,9 @@ def _open_sources(context: Context, inputs: ReviewInputs) -> _Sources:
     for at, name in enumerate(names):
         if name is None:
             sources.stored[at] = _side_from_snapshot(context, None)
-        elif _names_a_snapshot(name, snapshots, inputs):
+        # With --base, a name is always a path. One that is neither counts as a snapshot, so that
+        # the error is about the lake's snapshots.
+        elif snapshots and not inputs.base and (name in snapshots or not Path(name).exists()):
             sources.stored[at] = _side_from_snapshot(context, str(name))
         else:
             earlier = next(iter(sources.trees), None)
@@ -242,16 +244,6 @@ def _open_sources(context: Context, inputs: ReviewInputs) -> _Sources:
             sources.trees.append(tree)
             sources.accepted.append(patterns)
     return sources
-
-
-def _names_a_snapshot(name: str | Path, snapshots: Sequence[object], inputs: ReviewInputs) -> bool:
-    """Return whether a command-line argument is to be opened as a snapshot, and not as a path.
-
-    A name that is neither counts as a snapshot, so that the error is about the lake's `snapshots`.
-    """
-    if inputs.base or not snapshots:  # With --base, a name is always a path.
-        return False
-    return name in snapshots or not Path(name).exists()
 
 
 def _environment_sides(

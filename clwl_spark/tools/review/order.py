@@ -175,7 +175,6 @@ class ScriptCommands:
         return (objects & qmgrs) | self._graph.everywhere
 
     def _commands_reached(self, start: Node) -> _Reached:
-        """Find the script's MQSC commands that a put to one name might be affected by."""
         if start not in self._reached:
             graph = self._graph
             # The result is cached, because many puts start from the same names.
@@ -195,7 +194,6 @@ class ScriptCommands:
 
     @cached_property
     def _graph(self) -> "_Graph":
-        """A graph of where messages can go from each MQ name, marked with a script's commands."""
         graph = _Graph(self._sides, self._statements)
         for key, indexes in self._by_key.items():
             graph.add(key, [self._statements[at] for at in indexes], _to_bits(indexes))
@@ -435,10 +433,7 @@ class _Graph:
     def _link_commands(
         self, key: QmgrObject, statements: Sequence[ScriptStatement], nodes: Sequence[Node]
     ) -> None:
-        """Add the edges that the commands on one object can create.
-
-        `nodes` are the nodes at which puts meet that object.
-        """
+        """Add the edges that the commands on one object can create."""
         qmgr, kind, name = key
         here = (AT, qmgr)
         targets = [
@@ -495,10 +490,7 @@ class _Graph:
         return (NAME, record.profile) if is_one_queue else (AT, qmgr)
 
     def _nodes_reading(self, key: QmgrObject, statements: Sequence[ScriptStatement]) -> list[Node]:
-        """Return the MQ names that a put must pass through for a given object to affect it.
-
-        They are graph nodes for queues, topics, channels or queue managers.
-        """
+        """Return the MQ names that a put must pass through for a given object to affect it."""
         qmgr, kind, name = key
         if kind == "queue":
             return [(NAME, name)]
@@ -513,12 +505,9 @@ class _Graph:
 
 
 def _names_matching_profile(names: set[str], profile: str) -> set[str]:
-    """Return the channel names that match a name, or a CHLAUTH profile with asterisks."""
-    return (
-        {name for name in names if fnmatchcase(name, profile)}
-        if "*" in profile
-        else names & {profile}
-    )
+    if "*" not in profile:
+        return names & {profile}
+    return {name for name in names if fnmatchcase(name, profile)}
 
 
 def _topic_root_node(string: str | None) -> Node:
@@ -564,9 +553,6 @@ def _can_affect_paths(statement: ScriptStatement) -> bool:
 
 
 def _edit_affects_paths(edit: Edit) -> bool:
-    """Return whether a change adds or removes an MQ object, or alters whether messages arrive."""
-    # These are the changed attributes that paths depend on. KEEP_ROUTES are those that add or
-    # remove no route, such as CLWLWGHT.
     keywords = {*edit.interpreted, *READ_BY_PATHS.intersection(edit.keywords)}
     return not edit.is_altered or bool(keywords - KEEP_ROUTES)
 
@@ -690,7 +676,6 @@ class MidwayCheck:
 
     @cached_property
     def _commands(self) -> ScriptCommands:
-        """The MQSC script's commands that can change where messages go, indexed by object."""
         return ScriptCommands(self.effect, self.statements, self.edits)
 
     @cached_property
@@ -700,9 +685,9 @@ class MidwayCheck:
         They are grouped by the bitmask of the commands that can affect them.
         """
         script_commands = self._commands
-        at_risk = defaultdict(list)
         if not script_commands.can_fail:
             return {}
+        at_risk = defaultdict(list)
         compared = {change.put: change for change in self.changes}
 
         # Consider every put that an application could make near the commands, as well as the
@@ -791,11 +776,7 @@ class MidwayCheck:
         return effect, puts
 
     def _follow_puts(self, simulated: Sequence[tuple[Effect, dict[Put, _State]]]) -> None:
-        """Follow the puts of several states, and cache those that fail.
-
-        Each item of `simulated` is the effect of one batch of states, and the state of each put
-        that it affects.
-        """
+        """Follow the puts of several states, and cache those that fail."""
         # Plan the puts in bulk, at the start and in all the states. The comparisons below then use
         # the cached plans.
         self.effect.before.explore({put for _, puts in simulated for put in puts})
@@ -855,31 +836,20 @@ class MidwayCheck:
             for put in {*chain.from_iterable(unsafe.values())}:
                 involved |= self._commands.met_by(put)
 
-            staying, moving = self._split_runs(runs, set(unsafe), subject)
+            staying = []
+            moving = []
+            moved_subjects: set[object] = set()
+            for run in runs:
+                subjects = {subject(self.statements[at]) for at in run}
+                if moved_subjects.isdisjoint(subjects) and unsafe.keys().isdisjoint(run):
+                    staying.append(run)
+                else:
+                    moving.append(run)
+                    moved_subjects |= subjects
             moved.update(chain.from_iterable(moving))
             runs = [*staying, *moving]
             order = [*chain.from_iterable(runs)]
         return None
-
-    def _split_runs(
-        self, runs: _Runs, unsafe: set[int], subject: Callable[[ScriptStatement], object]
-    ) -> tuple[_Runs, _Runs]:
-        """Return the groups of commands that stay in place, and those that move to the end.
-
-        A group moves if it has an `unsafe` command. Later groups with the same `subject` move with
-        it, so that they keep their order.
-        """
-        staying = []
-        moving = []
-        moved_subjects: set[object] = set()
-        for run in runs:
-            subjects = {subject(self.statements[at]) for at in run}
-            if moved_subjects.isdisjoint(subjects) and unsafe.isdisjoint(run):
-                staying.append(run)
-            else:
-                moving.append(run)
-                moved_subjects |= subjects
-        return staying, moving
 
     def _verified_order(
         self, order: Sequence[int], moved: set[int], involved: Bits

@@ -294,7 +294,6 @@ def _changed_environments(
 
 
 def _relative_texts(tree: FileTree) -> set[tuple[str, str]]:
-    """Return the relative name and the text of each MQ file, to compare two versions."""
     return {(tree.relative(name), text) for name, text in tree.texts.items()}
 
 
@@ -308,7 +307,6 @@ def _commands_in(texts: Iterable[tuple[str, str]]) -> dict[tuple[str, str], Scri
 
 
 def _object_names(statements: Iterable[ScriptStatement]) -> set[str]:
-    """Return the names of the objects that some commands are about, in upper case."""
     return {statement.key.name.upper() for statement in statements}
 
 
@@ -366,20 +364,15 @@ def _apply_guesses(
         file: entry["environment"] for file, entry in entries.items() if "environment" in entry
     }
     for tree in trees:
-        _parse_for_guessed_qmgrs(tree, entries)
-
-
-def _parse_for_guessed_qmgrs(tree: FileTree, entries: Mapping[str, Mapping[str, str]]) -> None:
-    """Parse each file that has an entry again, and note its queue manager as a guess."""
-    readings = [*tree.readings]
-    for at, original in enumerate(readings):
-        source = original.source
-        entry = entries.get(tree.relative(source))
-        if entry and source in tree.texts:
-            reading = parse_file(tree.texts[source], source, entry["qmgr"])
-            readings[at] = replace(reading, deployment=original.deployment)
-            tree.guessed[source] = Owner((entry["qmgr"],), OwnerEvidence.PROPOSED)
-    tree.readings = readings
+        readings = [*tree.readings]
+        for at, original in enumerate(readings):
+            source = original.source
+            entry = entries.get(tree.relative(source))
+            if entry and source in tree.texts:
+                reading = parse_file(tree.texts[source], source, entry["qmgr"])
+                readings[at] = replace(reading, deployment=original.deployment)
+                tree.guessed[source] = Owner((entry["qmgr"],), OwnerEvidence.PROPOSED)
+        tree.readings = readings
 
 
 def _environment_files(
@@ -394,7 +387,14 @@ def _environment_files(
     """
 
     def with_owners(tree: FileTree, other: EnvironmentFiles | None) -> EnvironmentFiles:
-        return _infer_owners(tree, _readings_in(name, tree, env_by_file), other)
+        # The shared files come first, so that the environment's own can override them.
+        readings = [
+            reading
+            for environment in dict.fromkeys(("", name))
+            for reading in tree.readings
+            if env_by_file.get(tree.relative(reading.source), "") == environment
+        ]
+        return _infer_owners(tree, readings, other)
 
     old = with_owners(trees[0], None)
     if len(trees) == 1:
@@ -403,18 +403,6 @@ def _environment_files(
     # If the earlier version left an owner in doubt, the later version may settle it.
     is_open = any(owner.is_guess for owner in old.owners.inferred.values()) or old.owners.nameless
     return [with_owners(trees[0], new) if is_open else old, new]
-
-
-def _readings_in(
-    environment: str, tree: FileTree, env_by_file: Mapping[str, str]
-) -> list[FileReading]:
-    """Return the shared files, and then an environment's own, which can override them."""
-    return [
-        reading
-        for name in dict.fromkeys(("", environment))
-        for reading in tree.readings
-        if env_by_file.get(tree.relative(reading.source), "") == name
-    ]
 
 
 def _infer_owners(
@@ -714,7 +702,6 @@ class Version:
 
     @property
     def readings(self) -> Sequence[FileReading]:
-        """The parsed MQ definition files on one side of a change, with their queue managers."""
         return self.part.owners.readings
 
     def build(self, earlier: "Version | None" = None) -> None:
@@ -764,11 +751,8 @@ class Version:
 
     def states(self) -> dict[str, list[FileState]]:
         """Return the definitions and statuses in this revision's files, by queue manager."""
-        by_qmgr: dict[str, list[FileState]] = {}
-        for reading in self.readings:
-            for state in reading.states:
-                by_qmgr.setdefault(state.qmgr, []).append(state)
-        return by_qmgr
+        states = (state for reading in self.readings for state in reading.states)
+        return group_by(states, attrgetter("qmgr"))
 
     def statements(self, other: "Version") -> list[ScriptStatement]:
         """Return the MQSC commands of the files that are new or different from revision `other`.
@@ -1002,20 +986,15 @@ def unstored_references(files: Version, changed: Sequence[ScriptStatement]) -> I
     missing -= {statement.key for statement in changed if statement.verb == "DEFINE"}
     missing -= files.definitions(missing).keys()
 
-    for statement, reference in references.items():
-        if reference in missing:
-            yield _missing_object_concern(statement, reference)
-
-
-def _missing_object_concern(statement: ScriptStatement, missing: QmgrObjectKey) -> Concern:
-    qmgr, kind, name = missing
-    finding = change_finding(
-        Kind.REFERENCE,
-        Verdict.UNKNOWN,
-        f"{statement.action} on {qmgr} names the {kind} {name}, which is not in the files",
-        [statement.cause],
-        about=(qmgr, name),
-        fix="correct the name, or add its definition",
-        confirm=f"{commands.display(kind, name)} on {qmgr}",
-    )
-    return named(finding, Put(qmgr, statement.key.name or qmgr))
+    for statement, (qmgr, kind, name) in references.items():
+        if (qmgr, kind, name) in missing:
+            finding = change_finding(
+                Kind.REFERENCE,
+                Verdict.UNKNOWN,
+                f"{statement.action} on {qmgr} names the {kind} {name}, which is not in the files",
+                [statement.cause],
+                about=(qmgr, name),
+                fix="correct the name, or add its definition",
+                confirm=f"{commands.display(kind, name)} on {qmgr}",
+            )
+            yield named(finding, Put(qmgr, statement.key.name or qmgr))

@@ -41,24 +41,19 @@ def reset_concerns(
         statements = _from_last_define(edit)
         if not (statements and edit.old and edit.is_altered):
             continue
-        omitted = _omitted_keywords(edit, statements)
+        # A flag can be stated in its negative form, as in NOSHARE.
+        stated = {
+            keyword.removeprefix("NO") for statement in statements for keyword in statement.keywords
+        }
+        # CLUSTER and CLUSNL are alternatives, so a command that states one does not omit the other.
+        if stated & {"CLUSTER", "CLUSNL"}:
+            stated |= {"CLUSTER", "CLUSNL"}
+        omitted = [keyword for keyword in edit.keywords if keyword not in stated]
         if not omitted:
             continue
         moved = {} if edit.cause in reported else _moved_puts(edit, omitted, compared)
         lost = " ".join(map(edit.old.text, omitted))
         yield _reset_concern(edit, statements[0].cause, lost, moved)
-
-
-def _omitted_keywords(edit: Edit, statements: Sequence[ScriptStatement]) -> list[str]:
-    """Return the attributes that an edit changes, although none of its commands states them."""
-    # A flag can be stated in its negative form, as in NOSHARE.
-    stated = {
-        keyword.removeprefix("NO") for statement in statements for keyword in statement.keywords
-    }
-    # CLUSTER and CLUSNL are alternatives, so a command that states one does not omit the other.
-    if stated & {"CLUSTER", "CLUSNL"}:
-        stated |= {"CLUSTER", "CLUSNL"}
-    return [keyword for keyword in edit.keywords if keyword not in stated]
 
 
 def _reset_concern(edit: Edit, define: Cause, lost: str, moved: Mapping[Put, float]) -> Concern:

@@ -141,7 +141,12 @@ class _Reviewer:
         self._edits = edits
         self._drained = [edit for edit in edits if _drains_instance(edit)]
         self._traffic = merged_by_class(criteria.traffic, effect.before, change.after.snapshot)
-        self._is_exhaustive = not criteria.only_verdict and _is_small(change.before)
+        # In a small estate, it is affordable to follow a put from every sender to every queue.
+        before = change.before
+        self._is_exhaustive = (
+            not criteria.only_verdict
+            and len(before.defined) * len(before.snapshot.select(QUEUES.name)) <= _SMALL_ESTATE
+        )
         self._is_limited = only is not None
         self._comparison = self._compare_flows() if only is None else only
 
@@ -242,11 +247,6 @@ class _Reviewer:
         )
 
 
-def _is_small(network: Network) -> bool:
-    """Return whether it is affordable to follow a put from every queue manager to every queue."""
-    return len(network.defined) * len(network.snapshot.select(QUEUES.name)) <= _SMALL_ESTATE
-
-
 def _notes(change: ReviewedChange, assumption: str, *, is_drained: bool) -> list[str]:
     """Return the notes of a review: what it assumed, and what it does not check."""
     notes = list(change.notes)
@@ -267,8 +267,7 @@ def _after_restart(now: NewFaults) -> NewFaults | None:
 
     Both sides are restarted, so a switch that was pending anyway is not blamed on the change.
 
-    `now` has the flows just after the change. A restart makes a channel use its current
-    definitions, such as a new transmission queue.
+    A restart makes a channel use its current definitions, such as a new transmission queue.
     """
     if not now.flows:
         return None
@@ -433,7 +432,14 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
 
     Puts do not show that for weeks, because their names stay cached.
     """
-    for cluster, causes in _ended_repository_roles(edits).items():
+    lost: dict[str, list[Cause]] = {}
+    for edit in edits:
+        # A queue manager's `clusters` are those of which it is a full repository.
+        if edit.kind == "qmgr" and edit.old:
+            kept = edit.new.clusters if edit.new else set()
+            for cluster in sorted(edit.old.clusters - kept):
+                lost.setdefault(cluster, []).append(edit.cause)
+    for cluster, causes in lost.items():
         members = after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
         repositories = {member[c.QMGR] for member in members if member[c.QMTYPE] == QmType.REPOS}
         if len(repositories) == 1:
@@ -444,18 +450,6 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
             about = ("", cluster)
             finding = change_finding(Kind.UNCONFIRMED, Verdict.UNKNOWN, text, causes, about=about)
             yield named(finding, Put(*about))
-
-
-def _ended_repository_roles(edits: Sequence[Edit]) -> dict[str, list[Cause]]:
-    """Return, by cluster, the commands that end a queue manager's role as a full repository."""
-    lost: dict[str, list[Cause]] = {}
-    for edit in edits:
-        # A queue manager's `clusters` are those of which it is a full repository.
-        if edit.kind == "qmgr" and edit.old:
-            kept = edit.new.clusters if edit.new else set()
-            for cluster in sorted(edit.old.clusters - kept):
-                lost.setdefault(cluster, []).append(edit.cause)
-    return lost
 
 
 def _assertion_verdict(old: AssertionResult, new: AssertionResult) -> tuple[Verdict, str]:

@@ -1,11 +1,7 @@
 """A review for a terminal, as JUnit XML, and as Markdown for a pull request.
 
 In Markdown, every word that is not plain English is inside a code span, where no markup or mention
-works.
-
-A review's *concerns* are its findings. A finding's *causes* are the MQSC commands that are
-responsible for it, and its *safe order* is an order of the script's commands in which no message
-fails. `limit` is the value of --limit: how many items a section describes in full.
+works. `limit` is the value of --limit: how many items a section describes in full.
 """
 
 import re
@@ -24,6 +20,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.acceptance import opened_name
 from clwl_spark.routing.paths.findings import Cause, Finding
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import group_by
 from clwl_spark.spark.filesystem.git import SourceLinks
 from clwl_spark.tools.review.acceptance import ACCEPT_FILE
 from clwl_spark.tools.review.result import BackOut, Review
@@ -198,7 +195,12 @@ def _finding_sections(
     mentioned = {*worst.causes} if worst else set()
     yield "", [*_detail_lines(worst, limit, printed)] if worst else []
 
-    for heading, concerns in _others_by_heading(review).items():
+    others = (concern for concern in review.concerns if concern is not worst)
+    by_heading = group_by(
+        sorted(others, key=lambda concern: concern.verdict == Verdict.OK),
+        lambda concern: "Accepted" if concern.accepted else _HEADINGS[concern.kind],
+    )
+    for heading, concerns in by_heading.items():
         if is_crowded:
             full_count = 0
             brief_count = BRIEF_PER_FULL * limit
@@ -216,17 +218,6 @@ def _finding_sections(
         yield heading, [*lines, *first_lines(briefs, brief_count)]
 
 
-def _others_by_heading(review: Review) -> dict[str, list[Finding]]:
-    """Group all findings but the worst by heading, with the problems before the harmless ones."""
-    worst = review.worst
-    groups: dict[str, list[Finding]] = {}
-    for concern in sorted(review.concerns, key=lambda concern: concern.verdict == Verdict.OK):
-        if concern is not worst:
-            heading = "Accepted" if concern.accepted else _HEADINGS[concern.kind]
-            groups.setdefault(heading, []).append(concern)
-    return groups
-
-
 def back_out_lines(undo: BackOut, limit: int) -> list[str]:
     """Return lines on whether a change's undo scripts restore everything, and what they miss."""
     state = "Running them restores the definitions." if undo.verified else "They are NOT verified."
@@ -237,9 +228,8 @@ def back_out_lines(undo: BackOut, limit: int) -> list[str]:
 
 def _failing_keys(review: Review) -> list[str]:
     """Return the keys of the findings that fail the review. With --accept for each, it passes."""
-    return [
-        *dict.fromkeys(concern.key for concern in review.concerns if review.fails(concern.verdict))
-    ]
+    keys = (concern.key for concern in review.concerns if review.fails(concern.verdict))
+    return list(dict.fromkeys(keys))
 
 
 def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[str]:
@@ -331,7 +321,6 @@ def distinct_causes(causes: Sequence[Cause]) -> list[Cause]:
 
 
 def _cause_lines(causes: Sequence[Cause]) -> list[str]:
-    """Return a line for each distinct MQSC command that causes a review finding."""
     return [_cause_line(cause) for cause in distinct_causes(causes)]
 
 
@@ -462,7 +451,6 @@ def _bullet_list(items: Iterable[str]) -> str:
 
 
 def _collapsed_section(title: str, *parts: str) -> list[str]:
-    """Wrap Markdown blocks in a `details` element with a title."""
     return [f"<details><summary>{title}</summary>", *parts, "</details>"]
 
 
@@ -504,24 +492,18 @@ def _markdown_details(
         # A summary has the form "what happens: why". The first part is in the table.
         _, _, why = finding.summary.partition(": ")
         lines = [f"Why: {_markdown_text(why)}"] if why else []
-        lines += _markdown_causes(distinct_causes(finding.causes), limit + 1, links)
+        causes = distinct_causes(finding.causes)
+        quoted = causes[: limit + 1]
+        lines += [
+            _markdown_cause(cause, links) for cause in quoted if cause.written or cause.difference
+        ]
+        if len(causes) > len(quoted):
+            lines.append(f"and {len(causes) - len(quoted):,} more")
         for label, text in finding_facts(finding, printed):
             lines.append(f"{label.capitalize()}: {_markdown_text(text)}")
         if lines:
             yield f"**Finding {number}**"
             yield _bullet_list(lines)
-
-
-def _markdown_causes(causes: Sequence[Cause], most: int, links: SourceLinks) -> Iterator[str]:
-    """Yield Markdown that quotes the first `most` MQSC commands, and a count of the rest.
-
-    A command is skipped if neither its text nor its effect is known.
-    """
-    for cause in causes[:most]:
-        if cause.written or cause.difference:
-            yield _markdown_cause(cause, links)
-    if len(causes) > most:
-        yield f"and {len(causes) - most:,} more"
 
 
 def _markdown_cause(cause: Cause, links: SourceLinks) -> str:

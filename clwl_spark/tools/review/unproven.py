@@ -31,7 +31,7 @@ from clwl_spark.mq.attributes import (
 )
 from clwl_spark.mq.read.base import initial_value
 from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
-from clwl_spark.mq.read.records import AuthorityKey, RuleChange
+from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.text.lists import join_names
@@ -151,7 +151,6 @@ class UnprovenChanges:
 
     @property
     def _before(self) -> Network:
-        """The queue managers and their definitions before the change."""
         return self.effect.before.network
 
     # ---- objects that snapshots store
@@ -162,7 +161,10 @@ class UnprovenChanges:
         # defaults of later DEFINE commands.
         if edit.kind not in _WHO_USES or edit.name in _TEMPLATES:
             return
-        old = self._earlier_state(edit)
+        old = edit.old
+        # An object that existed, but was missing from the input, gets a state without attributes.
+        if edit.new and not old and edit.qmgr not in self.unused and self._is_omitted(edit):
+            old = ObjectState(edit.new.subtype)
         yield from _exclusive_xmitq_doubts(edit)
         if old:
             yield from self._existing_object_doubts(edit, old)
@@ -171,15 +173,6 @@ class UnprovenChanges:
         yield from self._new_object_doubts(edit, edit.sides[0])
         if edit.qmgr in self.unused:
             yield from self._joining_doubts(edit, edit.sides[0])
-
-    def _earlier_state(self, edit: Edit) -> ObjectState | None:
-        """Return an edited object's state before the change; None if the object is new.
-
-        An object that existed, but was missing from the input, gets a state without attributes.
-        """
-        if edit.new and not edit.old and edit.qmgr not in self.unused and self._is_omitted(edit):
-            return ObjectState(edit.new.subtype)
-        return edit.old
 
     def _existing_object_doubts(self, edit: Edit, old: ObjectState) -> Iterator[_Doubt]:
         """Yield the risks of altering or deleting an object, or replacing it by another type."""
@@ -344,7 +337,6 @@ class UnprovenChanges:
 
     @property
     def _after(self) -> Network:
-        """The queue managers and their definitions after the change."""
         return self.effect.changed
 
     def _is_followed(self, edit: Edit) -> bool:
@@ -429,7 +421,6 @@ class UnprovenChanges:
 
     @cached_property
     def _affected_flows(self) -> list[FlowChange]:
-        """The before and after paths of the puts that the reviewed change can affect."""
         return [change for change in self.flows if self.effect.affects(change.put)]
 
     @cached_property
@@ -479,7 +470,14 @@ class UnprovenChanges:
 
     def _authority_doubts(self) -> Iterator[_Doubt]:
         """Yield a risk for each authority that a change revokes, as who needs it is not known."""
-        causes, revoked = self._revoking_commands()
+        # These have the last command that deletes or reduces each record, and what it revokes.
+        causes: dict[_Record, Cause] = {}
+        revoked: dict[_Record, frozenset[str]] = {}
+        for statement in self.statements:
+            for change in statement.authorities:
+                if (change.gone or change.removed) and not statement.is_removed:
+                    causes[statement.qmgr, change.key] = statement.cause
+                    revoked[statement.qmgr, change.key] = change.removed or frozenset({"ALL"})
         # The records that differ between the snapshots are checked too.
         causes |= {
             (edit.qmgr, edit.record): edit.cause
@@ -490,19 +488,6 @@ class UnprovenChanges:
             lost = self._lost_authorities(qmgr, key, revoked.get((qmgr, key), frozenset()))
             if lost and qmgr not in self.unused:
                 yield _authority_doubt(qmgr, key, lost, cause)
-
-    def _revoking_commands(self) -> tuple[dict[_Record, Cause], dict[_Record, frozenset[str]]]:
-        """Return the last command that deletes or reduces each record, and what it revokes."""
-        causes: dict[_Record, Cause] = {}
-        revoked: dict[_Record, frozenset[str]] = {}
-        for statement in self.statements:
-            if statement.is_removed:
-                continue
-            for change in statement.authorities:
-                if change.gone or change.removed:
-                    causes[statement.qmgr, change.key] = statement.cause
-                    revoked[statement.qmgr, change.key] = change.removed or frozenset({"ALL"})
-        return causes, revoked
 
     def _lost_authorities(self, qmgr: str, key: AuthorityKey, revoked: frozenset[str]) -> set[str]:
         """Return the non-admin authorities that a user or group loses on a profile's objects.
@@ -545,21 +530,17 @@ class UnprovenChanges:
     def _command_doubts(self) -> Iterator[_Doubt]:
         """Yield the risks of MQSC that snapshots cannot show, such as CLEAR or a new password."""
         edited: dict[QmgrObjectKey, Edit] = {edit.key: edit for edit in self.edits}
-        for key, statements in self._statements_by_object().items():
-            for statement in statements:
-                what, declaration = self._describe_command(statement, statements, edited.get(key))
-                if what:
-                    yield _command_doubt(statement, what, declaration)
-
-    def _statements_by_object(self) -> dict[QmgrObjectKey, list[ScriptStatement]]:
-        """Group the commands, except a new queue manager's setup and removed invalid commands."""
         by_object: dict[QmgrObjectKey, list[ScriptStatement]] = defaultdict(list)
         for statement in self.statements:
             is_setup = statement.qmgr in self.unused and _can_be_setup(statement)
             never_ran = statement.is_removed and statement.rejection
             if not (is_setup or never_ran):
                 by_object[statement.key].append(statement)
-        return by_object
+        for key, statements in by_object.items():
+            for statement in statements:
+                what, declaration = self._describe_command(statement, statements, edited.get(key))
+                if what:
+                    yield _command_doubt(statement, what, declaration)
 
     def _describe_command(
         self, statement: ScriptStatement, related: Sequence[ScriptStatement], edit: Edit | None
@@ -590,44 +571,34 @@ class UnprovenChanges:
         for statement in self.statements:
             if statement.verb != "SET" or statement.is_removed:
                 continue
+            qmgr, record_kind, profile = statement.key
             rule = statement.rule  # Only SET CHLAUTH has one.
             if rule and rule.action.startswith("REMOVE"):
-                yield from self._unknown_rule_doubts(statement, rule)
-            else:
-                yield from self._missing_object_doubts(statement)
-
-    def _unknown_rule_doubts(
-        self, statement: ScriptStatement, rule: RuleChange
-    ) -> Iterator[_Doubt]:
-        """Yield a doubt if a removed CHLAUTH rule is not in the files, and they may lack some."""
-        qmgr, _, profile = statement.key
-        rules = self._before.definitions(qmgr, CHLAUTH)
-        # Removing a BLOCKUSER or BLOCKADDR rule can only let more in, so it needs no doubt.
-        is_known = any(applies_to_rule(rule, other) for other in rules) or "BLOCK" in rule.type
-        if not (is_known or has_all_chlauth_rules(self._before, qmgr)):
-            yield _Doubt(
-                QmgrObject(qmgr, CHLAUTH, profile),
-                what=f"removing a CHLAUTH rule for {profile}",
-                danger="it is not in the files",
-                confirm="DISPLAY CHLAUTH(*) ALL",
-                causes=[statement.cause],
-                value=statement.quotable,
-                is_removal=True,
-            )
-
-    def _missing_object_doubts(self, statement: ScriptStatement) -> Iterator[_Doubt]:
-        """Yield a doubt if a SET command is for an object that does not exist."""
-        qmgr, record_kind, _ = statement.key
-        kind, name = named_object(statement)
-        if name and self._is_missing(qmgr, kind, name):
-            yield _Doubt(
-                QmgrObject(qmgr, record_kind, name),
-                what=f"{statement.action} for {name}",
-                danger=f"{qmgr} has no {kind} of that name",
-                confirm=f"DISPLAY {kind.upper()}({{}})",
-                causes=[statement.cause],
-                value=statement.quotable,
-            )
+                rules = self._before.definitions(qmgr, CHLAUTH)
+                # Removing a BLOCKUSER or BLOCKADDR rule can only let more in, so it needs no doubt.
+                is_known = any(applies_to_rule(rule, other) for other in rules)
+                if is_known or "BLOCK" in rule.type or has_all_chlauth_rules(self._before, qmgr):
+                    continue
+                yield _Doubt(
+                    QmgrObject(qmgr, CHLAUTH, profile),
+                    what=f"removing a CHLAUTH rule for {profile}",
+                    danger="it is not in the files",
+                    confirm="DISPLAY CHLAUTH(*) ALL",
+                    causes=[statement.cause],
+                    value=statement.quotable,
+                    is_removal=True,
+                )
+                continue
+            kind, name = named_object(statement)
+            if name and self._is_missing(qmgr, kind, name):
+                yield _Doubt(
+                    QmgrObject(qmgr, record_kind, name),
+                    what=f"{statement.action} for {name}",
+                    danger=f"{qmgr} has no {kind} of that name",
+                    confirm=f"DISPLAY {kind.upper()}({{}})",
+                    causes=[statement.cause],
+                    value=statement.quotable,
+                )
 
     def _is_missing(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether an object certainly exists neither before nor after the change."""
@@ -844,7 +815,6 @@ def _command_doubt(statement: ScriptStatement, what: str, declaration: Declarati
 
 
 def _is_named(acceptance: Acceptance, doubt: _Doubt) -> bool:
-    """Return whether an --accept pattern matches the name of a doubt's object."""
     return acceptance.covers(Put(doubt.key.qmgr, doubt.name), is_removed=doubt.is_removal)
 
 

@@ -157,16 +157,16 @@ class _Files:
         # A YAML file or a Dockerfile may now deploy other scripts, although those have not changed.
         if was and now and _DEPLOYS.search(file):
             both = _script_names(self.old) & _script_names(self.new)
-            names = first_names(_redeployed_scripts(both, was, now))
+            # Count how often it mentions each script, except in comments.
+            sides = [re.sub(r"(?m)(?:^|\s)#.*", "", text) for text in (was, now)]
+            old, new = (Counter(re.findall(r"[\w.-]+", side)) for side in sides)
+            names = first_names(sorted(name for name in both if old[name] != new[name]))
             if names:
                 return _Doubt(f"no longer deploys {names} as before", "review the rendered MQSC")
         return self._template_doubt(file, was, now)
 
     def _template_doubt(self, file: str, was: str, now: str) -> _Doubt | None:
-        """Return how a file's changed lines may alter the MQSC that templates give, or None.
-
-        `was` and `now` are the file's texts before and after the change.
-        """
+        """Return how a file's changed lines may alter the MQSC that templates give, or None."""
         # A values file is recognized by its path, such as values.yaml, .env or group_vars/all.
         is_values = bool(_VALUES_FILE.search(file)) and file not in self.scripts
         if not (is_values or self._templates):
@@ -181,14 +181,10 @@ class _Files:
         is_template = any(template.file == file for template in self._templates)
         if is_template and any(_CONTROL.search(line) for line, _ in edits):
             return _Doubt("has template logic that decides which MQSC runs")
-        if is_values and edits:
-            return self._unnamed_values_doubt(file)
-        return None
-
-    def _unnamed_values_doubt(self, file: str) -> _Doubt | None:
-        """Return the doubt about a values file if no template uses a changed key by name."""
+        if not (is_values and edits):
+            return None
+        # No template uses a changed key by name, but a loop or condition can do so under another.
         why = "has values that MQSC may depend on"
-        # A loop or condition can still use such a key under another name.
         if any(template.has_logic for template in self._templates):
             return _Doubt(why)
         # The effect of the values is known only if the review filled them in.
@@ -246,12 +242,18 @@ def _parse_template(
     `is_script` means that the file itself has MQSC. `values` are the texts of the values files, in
     which one variable can be built from others.
     """
-    if not _is_mqsc_template(text, is_script=is_script):
+    chooses_mqsc = ".Files." in text and "mqsc" in text.lower()
+    if not ((is_script or chooses_mqsc) and _EXPRESSION.search(text)):
         return None
     lines = [line for line in text.splitlines() if not line.lstrip().startswith(("*", "#"))]
     logic = list(filter(_CONTROL.search, lines))
-    deciding = _lines_deciding_mqsc(file, text, lines, is_script=is_script) + logic
-    variables = {variable for line in deciding for variable in _variables_in(line)}
+    if not is_script:
+        # These lines of a Helm template choose a file, or set a variable.
+        lines = [line for line in lines if ".Files." in line or ":=" in line]
+    elif not is_mqsc_file(file):
+        # In a file such as a shell script, only the MQSC commands count.
+        lines = [statement.text for statement in statements_in(text, file)[0]]
+    variables = {variable for line in lines + logic for variable in _variables_in(line)}
     if not (variables or logic):
         return None
 
@@ -261,24 +263,6 @@ def _parse_template(
     # `QM=${QM:-QM1}` does not count, because its value comes from outside.
     assigned = {variable for variable, value in _ASSIGNMENT.findall(text) if variable not in value}
     return _Template(file, variables, assigned, has_logic, is_chart)
-
-
-def _is_mqsc_template(text: str, *, is_script: bool) -> bool:
-    """Return whether a text has variables, and has MQSC or is a Helm template that chooses some."""
-    chooses_mqsc = ".Files." in text and "mqsc" in text.lower()
-    return (is_script or chooses_mqsc) and bool(_EXPRESSION.search(text))
-
-
-def _lines_deciding_mqsc(file: str, text: str, lines: list[str], *, is_script: bool) -> list[str]:
-    """Return the lines that have or choose a template's MQSC. `lines` has all but comments."""
-    if not is_script:
-        # These lines of a Helm template choose a file, or set a variable.
-        return [line for line in lines if ".Files." in line or ":=" in line]
-    if is_mqsc_file(file):
-        return lines
-    # In a file such as a shell script, only the MQSC commands count.
-    statements, _ = statements_in(text, file)
-    return [statement.text for statement in statements]
 
 
 def _with_indirect_variables(variables: set[str], texts: Iterable[str]) -> set[str]:
@@ -343,14 +327,6 @@ def _script_names(tree: FileTree) -> set[str]:
     )
     names = {item.key for item in items if is_mqsc_file(item.key)}
     return names | {PurePath(file).name for file in tree.texts}
-
-
-def _redeployed_scripts(names: Iterable[str], was: str, now: str) -> list[str]:
-    """Return the scripts that a deployment file mentions more or less often than before."""
-    # Mentions in comments do not count.
-    sides = [re.sub(r"(?m)(?:^|\s)#.*", "", text) for text in (was, now)]
-    old, new = (Counter(re.findall(r"[\w.-]+", side)) for side in sides)
-    return sorted(name for name in names if old[name] != new[name])
 
 
 _Objects = dict[tuple[str, str], Mapping[str, str]]

@@ -213,7 +213,12 @@ class Edit:
         old = self.old
         new = self.new
         if self.kind == "suspension":
-            return self._suspension_commands()
+            # Its `clusters` are those that the queue manager is suspended from.
+            before = (old or ObjectState()).clusters
+            after = (new or ObjectState()).clusters
+            suspended = map(commands.suspend, sorted(after - before))
+            resumed = map(commands.resume, sorted(before - after))
+            return "; ".join([*suspended, *resumed])
         if self.kind == CHLAUTH:
             # A rule's name already has its profile and conditions.
             in_name = ("CHLAUTH", *RULE_CONDITIONS)
@@ -229,15 +234,6 @@ class Edit:
             was = " ".join(map(old.text, self.keywords))
             return f"{self._command_text('ALTER', new, self.keywords)}, was {was}"
         return self._command_text("DEFINE", new, self._interpreted_in(new))
-
-    def _suspension_commands(self) -> str:
-        """Return the SUSPEND and RESUME QMGR commands that lead to the new suspensions."""
-        # For a suspension, `clusters` are those that the queue manager is suspended from.
-        was = (self.old or ObjectState()).clusters
-        now = (self.new or ObjectState()).clusters
-        suspended = map(commands.suspend, sorted(now - was))
-        resumed = map(commands.resume, sorted(was - now))
-        return "; ".join([*suspended, *resumed])
 
     def _command_text(self, verb: str, new: ObjectState, keywords: Sequence[str]) -> str:
         """Format a DEFINE or ALTER of some attributes. A status is shown without the verb."""
@@ -457,27 +453,20 @@ def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
     """Merge one snapshot row into an MQ object's attributes, which are keyed by MQSC keyword."""
     state.source = row[c.SOURCE] or state.source
     if table == "definitions":
-        _add_uninterpreted(state, row)
+        state.subtype = row[c.SUBTYPE] or ""
+        state.is_whole = bool(row[c.WHOLE])
+        # Attributes with MQ's default value go to `initial`, so that spelling out a default is not
+        # a change. A password is null in the row.
+        for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
+            is_default = is_initial(row[c.KIND], state.subtype, keyword, value)
+            values = state.initial if is_default else state.values
+            values[keyword] = "***" if value is None else value
+            state.stated.add(keyword)
         return
     if table in OBJECT_TABLES:
         state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
         _add_cluster(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
     _add_interpreted(state, table, row)
-
-
-def _add_uninterpreted(state: ObjectState, row: Row) -> None:
-    """Add the attributes that a `definitions` row stores as JSON to `state`.
-
-    Those with MQ's default value go to `state.initial`, so that spelling out a default is not a
-    change. A password is null in the row, and becomes "***".
-    """
-    state.subtype = row[c.SUBTYPE] or ""
-    state.is_whole = bool(row[c.WHOLE])
-    for keyword, value in json.loads(row[c.ATTRIBUTES] or "{}").items():
-        is_default = is_initial(row[c.KIND], state.subtype, keyword, value)
-        values = state.initial if is_default else state.values
-        values[keyword] = "***" if value is None else value
-        state.stated.add(keyword)
 
 
 def _add_interpreted(state: ObjectState, table: str, row: Row) -> None:

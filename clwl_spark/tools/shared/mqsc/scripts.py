@@ -245,28 +245,22 @@ class Interpreter:
         RESET needs a full repository, and REFRESH with REPOS(YES) needs a partial one. Nothing is
         rejected unless the queue manager's definitions are complete.
         """
-        repository_of = self._repository_clusters(qmgr)
-        if repository_of is None:
+        qmgr_object = self._look_up((qmgr, "qmgr", ""))
+        if not (qmgr_object and self.network.is_scripted(qmgr)):
             return ""
+        reposnl = qmgr_object.values.get("REPOSNL", "")
+        # The names below are from before the script, so they prove nothing if it changed them.
+        if reposnl and (qmgr, "namelist", reposnl) in self._changed:
+            return ""
+        namelist = object_state(self.network, (qmgr, "namelist", reposnl))
+        names = syntax.unquote_list(str(namelist.values.get("NAMES", ""))) if namelist else []
+        repository_of = {qmgr_object.values.get("REPOS", ""), *names} - {""}
         cluster = command.name
         if command.verb == "RESET" and cluster not in repository_of:
             return f"{qmgr} is not a full repository of {cluster}"
         is_full = cluster in repository_of or (cluster == "*" and repository_of)
         is_refused = is_full and command.values.get("REPOS") == "YES"
         return "REPOS(YES) cannot be used on a full repository" if is_refused else ""
-
-    def _repository_clusters(self, qmgr: str) -> set[str] | None:
-        """Return the clusters of which a queue manager is a full repository; None if unknown."""
-        qmgr_object = self._look_up((qmgr, "qmgr", ""))
-        if not (qmgr_object and self.network.is_scripted(qmgr)):
-            return None
-        reposnl = qmgr_object.values.get("REPOSNL", "")
-        # The names below are from before the script, so they prove nothing if it changed them.
-        if reposnl and (qmgr, "namelist", reposnl) in self._changed:
-            return None
-        namelist = object_state(self.network, (qmgr, "namelist", reposnl))
-        names = syntax.unquote_list(str(namelist.values.get("NAMES", ""))) if namelist else []
-        return {qmgr_object.values.get("REPOS", ""), *names} - {""}
 
     def _rules_of(self, qmgr: str) -> set[str]:
         """Return the names of a queue manager's CHLAUTH rules after the commands so far."""
@@ -316,33 +310,21 @@ class Interpreter:
             return ""
         if command.verb == "DEFINE":
             return self._define_conflict(key, command, old)
-        return "" if old else self._absence_conflict(statement, command)
-
-    def _absence_conflict(self, statement: ScriptStatement, command: ParsedCommand) -> str:
-        """Return why an ALTER or DELETE fails on an object that was not found; "" if it may exist.
-
-        It may exist if the files are incomplete. The command's effect is then unknown, so a warning
-        is added for a DELETE, and for an ALTER PROCESS. An ALTER of a queue or channel needs none,
-        because it is checked again when it is applied to the snapshot.
-        """
-        key = statement.key
-        if self._is_certainly_missing(key):
+        if old:
+            return ""
+        # It is certainly missing if a command deleted it, or if the files list all of its kind.
+        if key in self._changed or (
+            lists_all(self.network, key.qmgr, key.kind)
+            if key.kind in ("queue", "process")
+            else self.network.is_scripted(key.qmgr)
+        ):
             return MISSING
+        # Otherwise the effect is unknown. An ALTER of a queue or channel needs no warning, because
+        # it is checked again when it is applied to the snapshot.
         if command.verb == "DELETE" or key.kind == "process":
             why = f"the definitions of {key.qmgr} are incomplete, and lack {key.name}"
             self.warnings.append(unreadable_finding(statement, why))
         return ""
-
-    def _is_certainly_missing(self, key: QmgrObject) -> bool:
-        """Return whether an object that was not found is known not to exist.
-
-        That is so if an earlier command deleted it, or if the files list all objects of its kind.
-        """
-        if key in self._changed:
-            return True
-        if key.kind in ("queue", "process"):
-            return lists_all(self.network, key.qmgr, key.kind)
-        return self.network.is_scripted(key.qmgr)
 
     def _define_conflict(self, key: QmgrObject, command: ParsedCommand, old: _Object | None) -> str:
         """Return why MQ would reject a DEFINE: a wrong LIKE, no topic, or a missing REPLACE."""
