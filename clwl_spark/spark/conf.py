@@ -354,6 +354,19 @@ def tuned_for(spark: SparkSession, rows: float) -> AbstractContextManager[None]:
     return _with_jvm_settings(spark, _ONE_JOB | dict.fromkeys(_PARTITIONS, tasks))
 
 
+def measuring_broadcasts(spark: SparkSession) -> AbstractContextManager[None]:
+    """Return a context in which a join broadcasts one side only if its rows turn out to be few.
+
+    Spark otherwise judges by the size of the files. Messages compress so well that it would send
+    millions of them through the driver.
+    """
+    settings = {
+        "spark.sql.autoBroadcastJoinThreshold": "-1",
+        "spark.sql.adaptive.autoBroadcastJoinThreshold": "10m",
+    }
+    return _with_jvm_settings(spark, settings)
+
+
 def _few_partitions(spark: SparkSession) -> dict[str, str]:
     """Return the settings that lower a cluster's number of partitions for small queries."""
     # Without adaptive execution, nothing merges a cluster's many partitions. With 128 of them,

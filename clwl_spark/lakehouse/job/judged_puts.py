@@ -31,7 +31,7 @@ from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.spark.conf import broadcast
+from clwl_spark.spark.conf import broadcast, measuring_broadcasts
 from clwl_spark.spark.frames import frame_from_rows, has_row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import LOADS, MESSAGES
@@ -148,7 +148,8 @@ def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> Judg
         return JudgedPuts(own_times, problems=problems)
 
     times = reduce(or_, [*worse.values(), *(_times_of(lake, key) for key in better)], own_times)
-    left_out = checkpoint(_other_puts(lake.during(times.hull), is_own, worse, better))
+    with measuring_broadcasts(lake.spark):
+        left_out = checkpoint(_other_puts(lake.during(times.hull), is_own, worse, better))
     return JudgedPuts(times, left_out if has_row(left_out) else None, problems)
 
 
@@ -207,7 +208,8 @@ def _count(lake: Lake, changes: Changes, is_own: Column) -> dict[Problem, _Count
     sums = rows.groupBy(*_PROBLEM).agg(
         F.count(F.lit(1)), F.count(time_of_other), F.min(time_of_other), F.max(time_of_other)
     )
-    with sized_for(lake, [MESSAGES], TimeRanges.during(period.span)):
+    put_times = TimeRanges.during(period.span)
+    with measuring_broadcasts(lake.spark), sized_for(lake, [MESSAGES], put_times):
         totals = sums.collect()
     counts = {}
     for day, delivery, result, messages, others, first, last in totals:

@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_writes import set_properties
 from clwl_spark.lakehouse.views.stored import create_ledger_views
 from clwl_spark.rows import only_keys
+from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.filesystem.files import write_new
 from clwl_spark.spark.filesystem.locations import is_uri, join_path
 from clwl_spark.spark.frames import to_arrow
@@ -95,9 +96,9 @@ def mark_as_needed(upgrade: Upgrade) -> None:
     table = SNAPSHOTS.name
     if not lake.exists(table) or NEEDS_LEDGER.items() <= lake.properties(table).items():
         return
-    if lake.uses_delta_rs and lake.backend.takes_files(table):
+    if lake.backend.takes_files(table):
         set_properties(lake.path(table), NEEDS_LEDGER)
-    elif not lake.is_embedded:
+    elif capabilities(lake.spark).runs_jobs:
         ((name, value),) = NEEDS_LEDGER.items()
         lake.spark.sql(f"ALTER TABLE {lake.sql_name(table)} SET TBLPROPERTIES ('{name}'='{value}')")
 
