@@ -216,6 +216,5 @@ def _first_line(text: str) -> str:
 
 
 def _without_java_noise(line: str) -> str:
-    """Remove a leading Java class name and a trailing SQLSTATE from an error message."""
     line = re.sub(r"^(: )?([\w$]+\.)+[\w$]+(Exception|Error): ", "", line.strip())
     return re.sub(r"\s*SQLSTATE: \w+.*$", "", line).rstrip(".: ")

@@ -405,7 +405,6 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
 
 
 def _failure_parts(context: Context, result: DailyResult) -> TextParts:
-    """Yield the most urgent causes with their keys, and then the accepted failures."""
     from clwl_spark.cli.screen.daily import SHOWN_CAUSES, causes_table
     from clwl_spark.lakehouse.counts.dispositions import format_amount
     from clwl_spark.lakehouse.job.failures import FailureStatus

@@ -255,7 +255,6 @@ def run(context: Context, options: GenerateOptions) -> GenerateResult:
 
 
 def _check_lake_is_unused(lake: TableSource) -> None:
-    """Raise `LakeStateError` if the lake has any messages, or snapshots that are not synthetic."""
     from clwl_spark.lakehouse.load.synthetic.generate import GENERATED
     from clwl_spark.tables import MESSAGES, SNAPSHOTS
     from clwl_spark.tables import columns as c

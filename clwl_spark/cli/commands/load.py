@@ -12,6 +12,7 @@ from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, switch
 from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.errors import UsageError
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.spark.filesystem.locations import Location, parse_locations
 
 if TYPE_CHECKING:
@@ -194,7 +195,7 @@ class LoadOptions(Options):
         )
 
         # `messages` is left out: it often belongs to a producer, and most loads do not write it.
-        ours = [name for name in LOADED_TABLES if name != MESSAGES.name]
+        ours = other_than(LOADED_TABLES, MESSAGES.name)
         tables = (
             *ours,
             OPEN_HANDLES.name,

@@ -125,7 +125,6 @@ def gates_summary(report: ValidationReport) -> str:
 
 
 def _count_not_passed(report: ValidationReport) -> tuple[int, int, int]:
-    """Return how many gates failed, warn, and were not evaluated."""
     return (
         len(report.having(GateVerdict.FAILED, Severity.ERROR)),
         len(report.having(GateVerdict.FAILED, Severity.WARN)),
@@ -285,7 +284,6 @@ def _headline(report: ValidationReport) -> Text:
 
 
 def _traffic_lines(report: ValidationReport) -> Iterator[str]:
-    """Yield lines on the period that was checked, and how many of its messages do not arrive."""
     if report.period:
         yield report.period.text
     arrivals = report.arrivals
@@ -315,7 +313,6 @@ def _notes(report: ValidationReport) -> Iterator[Text]:
 
 
 def _not_passed(report: ValidationReport) -> list[GateResult]:
-    """Return the quality gates that failed or could not be evaluated, most urgent first."""
     return [
         result for result in sort_by_urgency(report.results) if result.verdict != GateVerdict.PASSED
     ]

@@ -236,7 +236,6 @@ def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) 
 
 
 def _transition_text(table: str, change: Change) -> str:
-    """Format one changed attribute, such as `CLWLWGHT(50) -> CLWLWGHT(20)`."""
     old = attribute_text(table, change[diff.ATTRIBUTE], change[diff.OLD])
     new = attribute_text(table, change[diff.ATTRIBUTE], change[diff.NEW])
     return f"{old} -> {new}"

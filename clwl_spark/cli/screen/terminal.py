@@ -163,7 +163,6 @@ class Listing:
         return sizes
 
     def _least_and_full_width(self, column: int) -> tuple[int, int]:
-        """Return the width that a column needs to be readable, and that at which nothing wraps."""
         widths = (word_and_line_widths(row[column]) for row in self.rows)
         word_widths, line_widths = zip(*widths, strict=True)
         longest_line = max(line_widths)
@@ -324,7 +323,6 @@ def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, An
 
 
 def _are_alike_objects(values: Collection[Any]) -> bool:
-    """Return whether there are values, and all are objects with the same keys in the same order."""
     all_objects = all(isinstance(value, dict) for value in values)
     return all_objects and len(set(map(tuple, values))) == 1
 

@@ -1,6 +1,6 @@
 """Verdicts and dispositions for a terminal."""
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final
 
 from rich.text import Text
@@ -20,6 +20,10 @@ def verdict_lines(assessment: Assessment) -> Iterator[Text]:
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
+
+
+def warning_lines(warnings: Iterable[str]) -> list[Text]:
+    return [Text(f"warning: {warning}", style="yellow") for warning in warnings]
 
 
 def doubt_lines(doubts: Sequence[Doubt]) -> Iterator[Text]:

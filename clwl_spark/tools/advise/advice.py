@@ -224,7 +224,6 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
 def _count_replayed(
     put: PutVolume, channels: set[str], routes: Sequence[Row]
 ) -> tuple[Counter[str], set[str]]:
-    """Count a put's replayed messages by host, and name the other objects on its channels."""
     received = Counter[str]()
     rivals = set()
     for route in routes:
@@ -240,7 +239,6 @@ def _count_replayed(
 
 
 def _replay_gap(host_row: Row) -> float:
-    """Return how far a host's replayed share is from the one that the advised weights imply."""
     return float(abs(host_row[REPLAYED] - host_row[_AFTER]))
 
 

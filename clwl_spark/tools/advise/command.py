@@ -106,7 +106,6 @@ def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
 
 
 def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice | NewHost:
-    """Run `clwl advise`; if no weights give the ratio, add a `clwl explain` hint to the error."""
     from clwl_spark.tools.advise.advice import NotAdvisableError
 
     try:

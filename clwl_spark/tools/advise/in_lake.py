@@ -48,7 +48,6 @@ def advise_weights_in_lake(
 
 
 def _forwards_any(qmgr: str, puts: Iterable[Put], paths: Paths) -> bool:
-    """Return whether a queue manager sends any put's messages over a channel on a later hop."""
     # The length is set to 0 because a put stands for messages of several lengths. If its longest
     # exceeded a MAXMSGL, the path would end there, although the shorter ones go on.
     flows = paths.each_flow(replace(put, length=0) for put in puts)

@@ -229,10 +229,7 @@ def _share_existing_queue(
 def _alter_existing_queue(
     new: str, existing: Sequence[Row], models: Sequence[Row]
 ) -> Iterator[Need]:
-    """Yield the ALTERs that a queue already on a new host needs in order to get messages.
-
-    `existing` has the new host's rows for the queue.
-    """
+    """Yield the ALTERs that a queue already on a new host needs in order to get messages."""
     queue = models[0][c.QUEUE]
     qtype = models[0][c.QTYPE]
     if qtype == QueueType.QALIAS and existing[0][c.TARGET] != models[0][c.TARGET]:
@@ -265,7 +262,6 @@ def cluster_attributes(clusters: Sequence[str]) -> tuple[dict[str, str], list[st
 
 
 def _majority_rows(rows: Sequence[Row]) -> list[Row]:
-    """Keep the queue definitions that have the most common queue type and alias target."""
     by_shape = group_by(rows, itemgetter(c.QTYPE, c.TARGET))
     return by_shape[min(by_shape, key=lambda shape: (-len(by_shape[shape]), *map(str, shape)))]
 
@@ -332,7 +328,6 @@ def _define_command(models: Sequence[Row], new: str, sharing: Mapping[str, str])
 
 
 def _attributes_to_copy(qtype: str) -> list[tuple[str, str]]:
-    """Return (MQSC name, column) of the workload attributes that a copy of a queue must have."""
     return [
         (keyword, column)
         for keyword, column in _COPIED_ATTRIBUTES
@@ -528,7 +523,6 @@ def simulate_new_host(
 
 
 def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str]:
-    """Yield why a new host gets none of a put's messages: failures, then eliminating rules."""
     yield from (ending.detail for ending in flow.eventual if ending.is_harm and ending.qmgr == new)
     for put in paths.flow_hops:
         yield from _rule_against_host(put, new, paths)
@@ -682,7 +676,6 @@ def _owners_rows(table: DataFrame, name: str) -> list[Row]:
 
 
 def _current_path(traced: Trace) -> CurrentPath:
-    """Return a traced put's final qmgrs, the object names it uses, and the qmgrs on the way."""
     ends = [end for end in traced.ends if end.end == End.QUEUE]
     hosts = frozenset(end.qmgr for end in ends)
     names = {end.object_name for end in ends}
@@ -699,7 +692,6 @@ def _current_path(traced: Trace) -> CurrentPath:
 
 
 def _names_resolved_at(hop: Hop) -> set[str]:
-    """Return the queue and queue manager names that a hop puts to, or resolves on the way."""
     names = {hop.place.object_name, hop.place.object_qmgr}
     for entry in hop.plan[c.RESOLUTION_PATH] or ():
         names.update(entry.split("@"))  # An entry can have the form QUEUE@QMGR.

@@ -5,10 +5,9 @@ from operator import itemgetter
 from typing import Final
 
 from rich.console import RenderableType
-from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.verdicts import verdict_lines
+from clwl_spark.cli.screen.verdicts import verdict_lines, warning_lines
 from clwl_spark.mq.commands import script
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import ObjectType
@@ -69,7 +68,7 @@ def _object_label(row: Row) -> str:
 def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
     if advice.flow and advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
-    yield from (Text(f"warning: {warning}", style="yellow") for warning in advice.warnings)
+    yield from warning_lines(advice.warnings)
     put = advice.put
     yield f"{put.object_name} put at {put.qmgr}, snapshot {advice.snapshot_id}"
     yield from ("", _advised_shares_table(advice))

@@ -14,6 +14,7 @@ from clwl_spark.cli.base.options import TableAccess, TextParts, flag, switch
 from clwl_spark.cli.base.runner import Common, execute, load_settings, open_lake, open_screen
 from clwl_spark.errors import StorageError, UsageError
 from clwl_spark.mq import jms
+from clwl_spark.rows import without_empty
 
 if TYPE_CHECKING:
     from clwl_spark.cli.screen.streams import Screen
@@ -73,7 +74,7 @@ class AskOptions(PeriodOptions):
             "--page": self.page is not None,
             "--sql": self.sql and self.name is None,
         }
-        if len(given := [x for x in modes if modes[x]]) > 1:
+        if len(given := list(without_empty(modes))) > 1:
             raise UsageError(f"{' and '.join(given)} cannot be combined; specify only one")
         if self.name is None and self.object_name is not None:
             raise UsageError(

@@ -158,7 +158,6 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
 
 
 def _result_parts(answer: QueryResult) -> list[RenderableType]:
-    """Render the rows of `failures` and `causes` as paragraphs, and all others as a table."""
     title = answer.question.question
     rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
     if not rows:
@@ -205,10 +204,14 @@ def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
     return f"{text}."
 
 
+def _messages_text(row: Mapping[str, Any], column: str) -> str:
+    return counted(row[column], "expected message" if row.get("is_expected") else "message")
+
+
 def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     cells = _formatted(row)
     target = " on ".join(filter(None, (cells["object_name"], cells["object_qmgr"])))
-    count = counted(row["failed"], "expected message" if row.get("is_expected") else "message")
+    count = _messages_text(row, "failed")
     end = f"{cells['disposition'].replace('_', ' ')} on {cells['final_qmgr']}"
     if row["reason"]:
         end += f" with {cells['reason']} {cells['reason_name']}".rstrip()
@@ -224,8 +227,7 @@ def _failure_lines(row: Mapping[str, Any]) -> Iterator[Text]:
 def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
     cells = _formatted(row)
     name = " on ".join(filter(None, (cells["cause_object"], cells["cause_qmgr"]))) or cells["cause"]
-    # `is_expected` marks an estimated count. The column is absent if no row has one.
-    count = counted(row["not_arrived"], "expected message" if row.get("is_expected") else "message")
+    count = _messages_text(row, "not_arrived")
     if row.get("waiting"):
         count += f" ({describe_undelivered(row['waiting'], row['failed'])})"
     yield Text.assemble(

@@ -157,7 +157,6 @@ def outage_case(case: CaseClauses) -> OutageCase:
 
 
 def _to_outage(hit: OutageClause) -> Outage:
-    """Convert an assertion's condition, such as `QM2 down`, to the `Outage` to simulate."""
     if isinstance(hit, DownClause):
         return Outage(OutageKind.QMGR, hit.qmgr)
     if isinstance(hit, ChannelStopped):
@@ -166,7 +165,6 @@ def _to_outage(hit: OutageClause) -> Outage:
 
 
 def _to_put(request: PutClause) -> Put:
-    """Convert an assertion's put, such as `ORDERS from APP1`, to the `Put` to simulate."""
     object_type = ObjectType.TOPIC if request.is_topic else ObjectType.QUEUE
     return Put(
         request.sender, request.object_name, request.object_qmgr, Via.LOCAL.value, object_type.value
@@ -203,7 +201,6 @@ def _first_hop_routes(flow: Flow) -> tuple[RouteShare, ...]:
 
 
 def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
-    """Return the share that is sent at any hop to the queue manager or channel in `share(...)`."""
     return PathShare(
         target=target,
         now=share_sent_to(paths, flow.put, target, waits=True),
@@ -335,7 +332,6 @@ def _readers_reached(flow: Flow, snapshot: Snapshot) -> list[InstanceReaders]:
 
 
 def _clusters_crossed(flow: Flow) -> frozenset[str]:
-    """Return the clusters of the channels that a flow's messages use on any hop."""
     routes = (
         transfer.branch and transfer.branch.route
         for flow_hop in flow.flow_hops

@@ -101,7 +101,6 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
 
 
 def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
-    """Yield a terminal table of routing assertions' verdicts, then details of the failures."""
     from clwl_spark.tools.assertions.screen import assertions_table, explain_failed_assertions
 
     yield assertions_table(result.report)

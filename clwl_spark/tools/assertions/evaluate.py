@@ -102,7 +102,6 @@ def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
 
 
 def _line_channels(lines: Lines) -> set[tuple[str, str]]:
-    """Return the distinct (channel, destination) pairs that serve some transmission queues."""
     return {(line.channel, line.dest_qmgr) for line in lines if line.channel is not None}
 
 
@@ -336,7 +335,6 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
 
 
 def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
-    """List the first hop's shares by channel or by queue manager, the largest first."""
     parts = Counter[str]()
     for route in answer.routes:
         # A local route has no channel.
@@ -346,13 +344,11 @@ def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
 
 
 def _measure_destinations(answer: Answer) -> Measurement:
-    """Count the queue managers that get a share of the messages at the first hop."""
     names = sorted({route.dest_qmgr for route in answer.routes if route.share > 0})
     return Measurement(len(names), f"{counted(len(names), 'destination')}: {first_names(names)}")
 
 
 def _measure_path(fact: Fact, path: WholePath) -> Measurement:
-    """Compute the value that an assertion tests on a put's whole path, such as its hop count."""
     match fact:
         case ReachableFact():
             return _measure_reachable(path, fact.request)
@@ -369,14 +365,12 @@ def _measure_path(fact: Fact, path: WholePath) -> Measurement:
 
 
 def _measure_hops(path: WholePath) -> Measurement:
-    """Count the hops on a put's longest path for `hops(...)`. The value is None for a loop."""
     if path.loop:
         return Measurement(None, f"messages loop: {' > '.join((*path.loop, path.loop[0]))}")
     return Measurement(path.hops, counted(path.hops, "hop"))
 
 
 def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
-    """Return the share of a put's messages that arrive, for a `reachable(...)` assertion."""
     # `missed` is blank for messages that arrive, and otherwise says how they fail.
     arriving = sum(end.share for end in path.ends if not end.missed)
     goal = "the end of their path (with or without subscribers)" if put.is_topic else "a queue"
@@ -386,7 +380,6 @@ def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
 
 
 def _undelivered_texts(path: WholePath) -> list[str]:
-    """Describe the first few ways in which a put's messages fail to arrive, with their shares."""
     return [f"{precise_percent(end.share)} {end.missed}" for end in path.ends if end.missed][
         :_MAX_LISTED
     ]
@@ -569,7 +562,6 @@ def _unknown_object_errors(request: PutClause, network: SnapshotNames) -> Iterat
 
 
 def _inconsistency_errors(statement: Statement, network: SnapshotNames) -> Iterator[str]:
-    """Yield errors for an assertion's contradictions, such as its own sender being down."""
     fact = statement.fact
     if isinstance(fact, SeparateFact):
         if fact.request == fact.other:
@@ -608,17 +600,14 @@ def _stopped_channel_errors(condition: ChannelStopped, network: SnapshotNames) -
     if _matching_senders(condition, network):
         return
     # No sender channel matches. Suggest one of the same name, unless a cluster channel matches.
+    is_clustered = bool(_matching_cluster_channels(condition, network))
     similar = sorted(str(each) for each in network.senders if each.channel == condition.channel)
-    if similar and not _matching_cluster_channels(condition, network):
+    if similar and not is_clustered:
         yield f"'{condition}' matches no channel. Did you mean '{similar[0]}'?"
     if condition.to:
         yield from _wrong_destination_errors(condition.channel, condition.to, network)
     clusters = {known.cluster for known in network.channels if known.channel == condition.channel}
-    if (
-        clusters
-        and condition.on in network.qmgrs
-        and not _matching_cluster_channels(condition, network)
-    ):
+    if clusters and condition.on in network.qmgrs and not is_clustered:
         yield (
             f"{condition.on} has no CLUSSDR for channel {condition.channel}, because that channel "
             f"is in cluster {', '.join(sorted(clusters))}. Specify another queue manager in that "
@@ -719,7 +708,6 @@ class CaseOutcome(NamedTuple):
 def _evaluate_assertion(
     expanded: _AssertionCases, questions: _Questions, answered: Mapping[PutQuestion, Answer]
 ) -> AssertionResult:
-    """Test an assertion under each combination of outages; return the verdict and worst one."""
     if expanded.problems:
         return AssertionResult(
             expanded.assertion, AssertionVerdict.ERROR, error="; ".join(expanded.problems)
@@ -746,10 +734,13 @@ def case_outcome(measurement: Measurement, requirement: Requirement, outages: st
     )
 
 
+def worst_first(outcome: CaseOutcome) -> tuple[bool, float]:
+    return outcome.holds, -outcome.violation
+
+
 def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> AssertionResult:
     """Combine an assertion's cases into its verdict, its worst case and its failing cases."""
-    # The worst case comes first: failures before passes, and then the largest violation.
-    ranked = sorted(outcomes, key=lambda outcome: (outcome.holds, -outcome.violation))
+    ranked = sorted(outcomes, key=worst_first)
     worst = ranked[0].result
     failing = tuple(outcome.result for outcome in ranked if not outcome.holds)
     verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
@@ -759,7 +750,6 @@ def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> As
 
 
 def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
-    """Look up the prediction for one put and set of outages, or raise UnansweredError."""
     if question not in answered:
         raise UnansweredError(f"{question.request} when {case_text(question.case)}")
     return answered[question]

@@ -101,7 +101,6 @@ def parse_yaml_file(text: str, name: str) -> YamlFile:
 
 
 def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yaml.Node]]:
-    """Yield the path and node of each value and key under a YAML node, up to three levels deep."""
     yield path, node
     if len(path) == _MAX_DEPTH:
         return
@@ -115,7 +114,6 @@ def _walk_nodes(node: yaml.Node, path: YamlPath) -> Iterator[tuple[YamlPath, yam
 
 
 def _mark_position(mark: yaml.Mark) -> LineColumn:
-    """Convert a YAML mark to a line and column that count from 1."""
     return LineColumn(mark.line + 1, mark.column + 1)
 
 
@@ -255,10 +253,7 @@ def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
 def _read_assertion(
     file: YamlFile, at: int, item: object, problems: list[FileProblem]
 ) -> Assertion | None:
-    """Convert a YAML list item to an assertion, or add its errors to `problems` and return None.
-
-    `at` is the item's index in the list.
-    """
+    """Convert a YAML list item to an assertion, or add its errors to `problems` and return None."""
     path: YamlPath = (_LIST, at)
     fields = None
     try:
@@ -317,8 +312,7 @@ def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> 
     if error["type"] == "missing":
         return file.problem(item, f"required key {key!r} is missing")
     if error["loc"]:
-        message = f"{key}: expected a non-empty string"
-        return file.problem(path, message)
+        return file.problem(path, f"{key}: expected a non-empty string")
     message = (
         "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
         "mapping with the key `fact` and optionally `name` and `why`"

@@ -414,7 +414,6 @@ def _name(name: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    """Put a name in single quotes, doubling any quotes in it."""
     return "'" + text.replace("'", "''") + "'"
 
 

@@ -253,13 +253,11 @@ def _share_figure(token: Token) -> str:
 def _count_fact(
     kind: Literal["destinations", "hops"], request: model.PutClause, sign: str, count: str
 ) -> model.Fact:
-    """Build a `destinations(...)` or `hops(...)` assertion that compares with `count`."""
     comparison = model.ComparisonOperator(sign)
     return model.CountFact(kind=kind, request=request, comparison=comparison, count=int(count))
 
 
 def _validate_name(kind: TypeAdapter[str], token: Token, expected: str) -> str:
-    """Return a token's text, or raise OutOfRangeError if it is not a valid MQ name of its kind."""
     try:
         return kind.validate_python(str(token))
     except ValidationError:
@@ -332,7 +330,6 @@ def parse_statement(text: str) -> Statement:
 
 @cache
 def _parser() -> Lark:
-    """Build the Lark parser for assertions from `grammar.lark`, once."""
     return Lark.open(
         "grammar.lark",
         rel_to=__file__,
@@ -366,14 +363,12 @@ def _expected_text(error: _Unexpected, text: str, offset: int) -> str:
 
 
 def _expected_terminals(error: _Unexpected) -> Iterable[str]:
-    """Return the grammar's terminals that would have been valid at a syntax error."""
     if isinstance(error, UnexpectedCharacters):
         return error.allowed
     return error.accepts or error.expected
 
 
 def _terminal_label(terminal: str) -> str:
-    """Return how an error message describes a terminal of the grammar."""
     return _TERMINAL_LABELS.get(terminal, terminal.strip("_").lower())
 
 

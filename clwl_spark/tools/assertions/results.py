@@ -97,7 +97,6 @@ class AssertionReport:
     seconds: float = 0.0
 
     def having(self, verdict: AssertionVerdict) -> list[AssertionResult]:
-        """Return the results of the assertions with one verdict: PASSED, FAILED or ERROR."""
         return [result for result in self.results if result.verdict == verdict]
 
     @property
@@ -175,7 +174,6 @@ def _junit_totals(results: Sequence[AssertionResult], each: float) -> dict[str, 
 
 
 def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) -> None:
-    """Append an assertion's `testcase` element to a JUnit suite."""
     assertion = result.assertion
     attributes = {
         "classname": _xml_safe(PurePath(assertion.file).stem or "assertions"),
@@ -194,7 +192,6 @@ def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) ->
 
 
 def _failure_details(result: AssertionResult) -> str:
-    """Describe a failed assertion: its location, purpose, result and failing cases."""
     assertion = result.assertion
     lines = [
         f"{assertion.file}:{assertion.line}",
@@ -209,5 +206,4 @@ def _failure_details(result: AssertionResult) -> str:
 
 
 def _xml_safe(text: str) -> str:
-    """Replace the characters that XML cannot contain with U+FFFD."""
     return _NOT_XML.sub("\ufffd", text)

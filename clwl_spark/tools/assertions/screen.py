@@ -33,7 +33,6 @@ def assertions_headline(report: AssertionReport) -> str:
 
 
 def assertions_table(report: AssertionReport) -> Listing:
-    """Return a table with each routing assertion, its verdict and the value that was found."""
     rows = [
         (Text(result.verdict.value, _STYLES[result.verdict]), _assertion_text(result), result.said)
         for result in report.results
@@ -58,7 +57,6 @@ def _assertion_text(result: AssertionResult) -> str:
 
 
 def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
-    """Render one assertion that did not pass, with its first failing cases."""
     assertion = result.assertion
     location = f" {assertion.file}:{assertion.line}: "
     style = _STYLES[result.verdict]

@@ -12,10 +12,11 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.splits import ShareVerdict, Split, as_shares
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import EXIT, RESUMED, rule_numbers_in_order
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import LARGEST_STEP, Algorithm, DefBind, reason_text
 from clwl_spark.routing.paths.model import Put
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
@@ -161,7 +162,7 @@ def share_difference(split: Split, ruled_out: Collection[str]) -> Difference:
     # The sender may not know a host that got no message at all.
     if any(not split.recorded[host] for host in split.weights):
         possible.append("PARTIAL_VIEW")
-    causes = tuple(cause for cause in possible if cause not in ruled_out)
+    causes = tuple(other_than(possible, *ruled_out))
     text = split.text
     if causes == ("WEIGHT",):
         ratio = ", ".join(f"{host} {weight}" for host, weight in fitting_weights(split).items())
@@ -369,14 +370,14 @@ def with_candidates(disagreement: Disagreement, plan: Plan, algorithm: Algorithm
     """Add to a message its candidates, each with its attributes and any rule that removed it."""
     whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
     rows = [
-        {**{name: row[name] for name in _CANDIDATE_COLUMNS}, "why": verdict_text(row, why)}
+        pick(row, _CANDIDATE_COLUMNS) | {"why": verdict_text(row, why)}
         for row, why in zip(plan.candidates, whys, strict=True)
     ]
     by_channel = {
         (row[c.DEST_QMGR], row[c.CHANNEL]): row for row in plan.candidates if not row[c.IS_LOCAL]
     }
     names = (c.DEST_QMGR, c.CHANNEL, c.STATUS, c.STATUS_TIER)
-    statuses = [{name: by_channel[key][name] for name in names} for key in sorted(by_channel)]
+    statuses = [pick(by_channel[key], names) for key in sorted(by_channel)]
     return replace(disagreement, candidates=rows, statuses=statuses)
 
 
@@ -408,7 +409,6 @@ def _status_events(
 
 
 def _events_of_channels(lake: TableSource, channels: Collection[tuple[str, str]]) -> DataFrame:
-    """Return the status events of some (queue manager, channel) pairs, in order of `micros`."""
     keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
     events = lake.read(STATUS_EVENTS.name).join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
     names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)

@@ -21,7 +21,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Bind, DefBind
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import candidate_order
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, sum_by
 from clwl_spark.snapshots.views import read_topology
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
@@ -175,10 +175,7 @@ class Plan:
         ]
 
     def allows(self, record: Row) -> bool:
-        """Return whether some balancing history leads to the result that MQ recorded.
-
-        The SEEN columns of `record` are what MQ recorded.
-        """
+        """Return whether some balancing history leads to the result that MQ recorded."""
         if record[HAS_MOVED]:  # A message must never leave its handle's route.
             return False
         if record[AGREES]:
@@ -217,7 +214,6 @@ def read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
 
 
 def _plans_with_clwlmruc(lake: Lake, plan_rows: DataFrame) -> dict[int, Plan]:
-    """Collect rows of `route_plans`, and add each sender's CLWLMRUC from the snapshot."""
     rows = to_arrow(plan_rows).to_pylist()
     topology = read_topology(lake, sorted({row[c.SNAPSHOT_ID] for row in rows}))
     limits = {
@@ -273,10 +269,7 @@ def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Sp
 
 
 def _count_in_split(split: Split, record: Row, plan: Plan) -> None:
-    """Add a row of the tally to its put's split.
-
-    The row's SEEN columns are what MQ recorded, and the other route columns are the prediction.
-    """
+    """Add a row of the tally to its put's split."""
     count = record[RECORD_COUNT]
     # A mismatch is a valid route other than the predicted one.
     if not record[AGREES] and plan.allows(record):
@@ -307,9 +300,8 @@ def _empty_split(plan: Plan) -> Split:
     """
     routes = as_routes(plan.routes)
     limit = plan.row[c.CLWLMRUC] or DEFAULT_MRUC
-    weights: dict[str, float] = {}
-    for route, share in zip(routes, long_run_shares(routes, limit), strict=True):
-        weights[route.dest_qmgr] = weights.get(route.dest_qmgr, 0.0) + float(share)
+    shares = zip(routes, long_run_shares(routes, limit), strict=True)
+    weights = sum_by((route.dest_qmgr, float(share)) for route, share in shares)
     is_limited = sum(not route.is_local for route in routes) > limit
     doubt = (
         f"with CLWLMRUC({limit}), earlier puts decide which hosts are used" if is_limited else ""

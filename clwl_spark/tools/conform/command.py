@@ -139,7 +139,6 @@ def write_html(options: ConformOptions, result: ConformResult) -> None:
 
 
 def show(_context: Context, options: ConformOptions, result: ConformResult) -> TextParts:
-    """Yield the verdict, the differences and the shares."""
     from clwl_spark.tools.conform.screen import render_conformity
 
     yield from render_conformity(result.conformity, options.limit)

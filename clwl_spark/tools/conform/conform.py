@@ -13,7 +13,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, json_list
+from clwl_spark.rows import Row, json_list, pick
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
@@ -292,18 +292,14 @@ def _reported_splits(splits: Sequence[Split], selection: RecordFilter) -> list[S
 
 
 def _count_records(rows: Sequence[Row]) -> int:
-    """Sum the `records` column: the number of observed routes in some aggregated rows."""
     return sum(row[RECORD_COUNT] for row in rows)
 
 
 def _agreement_by(compared: Sequence[Row], by: list[str]) -> list[Row]:
-    """Count compared and correctly predicted messages by some columns, the most errors first.
-
-    `compared` has rows of the tally, each of which stands for RECORD_COUNT records.
-    """
+    """Count compared and correctly predicted messages by some columns, the most errors first."""
     sums: dict[object, Row] = {}
     for record in compared:
-        key = {column: record[column] for column in by}
+        key = pick(record, by)
         row = sums.setdefault((*key.values(),), key | {"compared": 0, "agree": 0})
         row["compared"] += record[RECORD_COUNT]
         row["agree"] += record[RECORD_COUNT] * bool(record[AGREES])
@@ -385,7 +381,7 @@ def _disagreement(row: Row) -> Disagreement:
         put_seq=row[FIRST_SEQ],
         put_time=optional_timestamp(optional_datetime(at)),
         object_name=row[c.OBJECT_NAME],
-        predicted={name: row[name] for name in ROUTE_FIELDS},
+        predicted=pick(row, ROUTE_FIELDS),
         seen={name: row[f"seen_{name}"] for name in ROUTE_FIELDS},
         cause="",
         why="",

@@ -147,7 +147,6 @@ def _deciding_splits(gateways: Iterable[_Gateway], first_hops: Sequence[Split]) 
 
 
 def _with_worst_verdict(end_split: Split, deciding: Sequence[Split]) -> Split:
-    """Return the split at the end of a path with the worst verdict of the hops that lead there."""
     worst = min(
         deciding, key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect)
     )
@@ -348,7 +347,6 @@ class Gateways:
                 yield _with_worst_verdict(end_split, deciding)
 
     def _mark_bound_gateways(self, first_hops: Sequence[Split]) -> None:
-        """Mark the gateways that make too few choices because a channel's handle binds them."""
         # These are the pairs of a queue manager and a host that it chose at least once. Unary plus
         # drops the zero counts.
         used = {

@@ -99,10 +99,7 @@ def _read_counts(lake: Lake) -> DataFrame:
 def _gate_tables(
     lake: Lake, counts: pa.Table, conformity: Conformity, least: float
 ) -> dict[str, pa.Table]:
-    """Build the observed-versus-predicted tables that quality gates query, by name.
-
-    `least` is the share of the compared messages that must conform.
-    """
+    """Build the observed-versus-predicted tables that quality gates query, by name."""
     agreeing, shares = _conformity_tables(conformity, least)
     # The table _ROWS tells the gates how many counts and compared routes there are.
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: conformity.compared}

@@ -342,14 +342,12 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
 
 
 def _has_publications(lake: TableSource) -> bool:
-    """Return whether the lake's `route_plans` has any put that resolves to a topic."""
     plans = lake.read_or_empty(ROUTE_PLANS.name)
     is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
     return not plans.where(is_topic | F.col(c.TOPICSTR).isNotNull()).isEmpty()
 
 
 def _repeated_keys(outcomes: DataFrame, key: str) -> DataFrame:
-    """Return the put_seqs or message_ids that occur in more than one row of routing results."""
     return outcomes.groupBy(c.QMGR, key).count().where(F.col("count") > 1).drop("count")
 
 
@@ -416,7 +414,6 @@ def compare_channel_counts(
 
 
 def _observed_channel_counts(lake: TableSource, selection: RecordFilter) -> DataFrame:
-    """Return MQ's selected message counts, by queue manager, channel and interval."""
     rows = lake.read(OBSERVED_COUNTS.name).where(F.col(c.OBJECT_TYPE) == _CHANNEL)
     if selection.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == selection.qmgr)

@@ -26,6 +26,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.counts.held import has_held, without_held
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import ARRIVED, Put
@@ -153,7 +154,7 @@ class RealDestinations:
         self._routes = compared.groupBy(*_KEY).agg(F.max("route").alias("route"))
 
         puts = _with_agreement(puts)
-        own = puts.select(*(name for name in pairs.columns if name in puts.columns))
+        own = puts.select(*among(pairs.columns, puts.columns))
         return pairs.unionByName(own, allowMissingColumns=True)
 
     def with_routes(self, predicted: Prediction) -> Prediction:

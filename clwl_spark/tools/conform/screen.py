@@ -79,11 +79,15 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
         for disagreement in conformity.first_disagreements
         if disagreement.settle or not disagreement.cause
     ]
+    articles = "".join(
+        _disagreement_article(disagreement, level + 1)
+        for disagreement in disagreements[:_MAX_HTML_ROWS]
+    )
     sections = (
         ("Differences", differences + _more_note(conformity.differences)),
         ("Shares", _html_table(_share_rows(conformity.shares))),
         ("Single messages", single_messages),
-        ("First disagreements", _disagreement_articles(disagreements, level + 1)),
+        ("First disagreements", articles + _more_note(disagreements)),
         *tables,
     )
     return "".join(
@@ -91,18 +95,7 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
     )
 
 
-def _disagreement_articles(disagreements: Sequence[Disagreement], level: int) -> str:
-    """Return an HTML article for each of the first messages that did not go where predicted."""
-    shown = disagreements[:_MAX_HTML_ROWS]
-    articles = "".join(_disagreement_article(disagreement, level) for disagreement in shown)
-    return articles + _more_note(disagreements)
-
-
 def _disagreement_article(disagreement: Disagreement, level: int) -> str:
-    """Return HTML on one message that did not go where predicted, with the cause and evidence.
-
-    `level` is that of the article's heading.
-    """
     when = f", put {disagreement.put_time}" if disagreement.put_time else ""
     title = f"{disagreement.qmgr}:{disagreement.put_seq}{when} to {disagreement.object_name}"
     predicted = _escaped(destination_text(disagreement.predicted))
@@ -130,7 +123,6 @@ def _disagreement_article(disagreement: Disagreement, level: int) -> str:
 
 
 def _agreement_html(rows: Rows) -> str:
-    """Return rows as an HTML table, adding the share of messages that went where predicted."""
     return _html_table([{**row, "share": row["agree"] / max(row["compared"], 1)} for row in rows])
 
 
@@ -151,7 +143,6 @@ def _html_table(rows: Rows) -> str:
 
 
 def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
-    """Format a value as HTML: a share as a meter, and a count with thousands separators."""
     if value is None:
         return ""
     if name == "share":
@@ -165,13 +156,11 @@ def _html_cell(name: str, value: Any) -> str:  # noqa: ANN401
 
 
 def _more_note(rows: Sequence[object]) -> str:
-    """Return an HTML "and N more" paragraph for the rows a table omits; "" if there are none."""
     more = len(rows) - _MAX_HTML_ROWS
     return f'<p class="dim">and {more:,} more</p>' if more > 0 else ""
 
 
 def _escaped(value: str) -> str:
-    """Escape text for HTML, and replace its control characters."""
     return escape(printable(value))
 
 
@@ -240,7 +229,6 @@ def _share_rows(shares: Rows) -> list[dict[str, str]]:
 
 
 def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
-    """Render how many of MQ's route records could not be compared with a prediction, by reason."""
     if not conformity.not_compared:
         return []
     cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
@@ -248,7 +236,6 @@ def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
 
 
 def _counts_table(conformity: Conformity, limit: int) -> list[RenderableType]:
-    """Render MQ's message count next to the predicted one, for each channel and interval."""
     if not conformity.counts:
         return []
     numbers = ("counted", "predicted")

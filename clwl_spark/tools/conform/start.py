@@ -33,11 +33,7 @@ _Leads = dict[tuple[_Channel, _Channel], int]
 
 
 def first_choices(pairs: DataFrame, qmgrs: Sequence[str]) -> defaultdict[str, list[Row]]:
-    """Read the first recorded choices of each of these senders, in put order.
-
-    `pairs` has each of MQ's records next to its predicted outcome. A record counts if it could be
-    compared (WHY_NOT is null) and did not just follow an earlier binding (IS_CHOICE).
-    """
+    """Read the first recorded choices of each of these senders, in put order."""
     records = defaultdict(list)
     if qmgrs:
         choices = pairs.where(

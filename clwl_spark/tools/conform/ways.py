@@ -22,8 +22,6 @@ no cluster route is chosen."""
 class Ways:
     """The valid ways of one put.
 
-    A way is the series of puts that takes a message to its end.
-
     Attributes:
         by_end: for each queue manager on which a message can stay.
         gateways: the queue managers that forward its messages.

@@ -47,6 +47,10 @@ def denial_subject(qmgr: str, name: str, user: str = "") -> tuple[str, ...]:
     return "denied", qmgr, name, user
 
 
+def channel_subjects(qmgr: str, channel: str) -> tuple[tuple[str, ...], ...]:
+    return (("status", qmgr, channel), ("channel", channel)) if channel else ()
+
+
 def authority_findings(
     events: Iterable[LogEvent], is_old: Callable[[LogEvent], bool]
 ) -> Iterator[Finding]:
@@ -130,8 +134,7 @@ def _with_subjects(finding: Finding, denial: _Denial, values: dict[str, str]) ->
     users = {"", denial.user, values.get("login", "")}
     targets = ("" if _is_connect(denial, values) else denial.name, "*")
     call_keys = [denial_subject(*names) for names in product({denial.qmgr, ""}, targets, users)]
-    channel = values.get("channel", "")
-    channel_keys = (("status", denial.qmgr, channel), ("channel", channel)) if channel else ()
+    channel_keys = channel_subjects(denial.qmgr, values.get("channel", ""))
     # Findings of one kind that share `subjects` are merged. A denial that names a user has none, so
     # that two users of one channel keep separate findings.
     return replace(
@@ -195,7 +198,6 @@ def _own_denial(event: LogEvent) -> _Denial:
 
 
 def _permissions(event: LogEvent) -> set[str]:
-    """Return the MQ permissions that an error log entry reports as missing."""
     return set(filter(None, event.values.get("permissions", "").split("/")))
 
 
@@ -228,7 +230,6 @@ def _missing_permissions(events: Sequence[LogEvent]) -> dict[tuple[str, str], se
 
 
 def _describe_lack(name: str, kind: str, permissions: set[str]) -> str:
-    """Describe missing permissions in a phrase such as `GET, PUT authority for ORDERS`."""
     listed = ", ".join(sorted(permissions)).upper()
     target = f"queue manager {name}" if name and kind == "qmgr" else name or "an object"
     return f"{listed} authority for {target}".lstrip()
@@ -295,10 +296,7 @@ def _name_and_type(keyword: str, name: str, kind: str) -> dict[str, Any]:
 
 
 def _grant_command(user: str, name: str, kind: str, permissions: set[str]) -> str:
-    """Build the SET AUTHREC command that grants a user permissions on an object.
-
-    A value that is not known is `...`, which becomes a placeholder for the reader to fill in.
-    """
+    """Build the SET AUTHREC command that grants a user permissions on an object."""
     added = sorted(permission.upper() for permission in permissions)
     attributes = _name_and_type("PROFILE", name, kind) | {
         "PRINCIPAL": user or ...,

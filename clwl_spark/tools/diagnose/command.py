@@ -132,7 +132,6 @@ def run_without_lake(settings: Settings, options: DiagnoseOptions) -> Diagnosis:
 def _diagnose_with_engine(
     context: Context, snapshot_id: str | None, files: EvidenceFiles, options: DiagnoseOptions
 ) -> Diagnosis:
-    """Find why messages do not arrive, by tracing puts through the definitions and traffic."""
     from clwl_spark.tools.diagnose.diagnose import diagnose_evidence
     from clwl_spark.tools.diagnose.estate import examine_estate
 
@@ -142,7 +141,6 @@ def _diagnose_with_engine(
 
 
 def show(_context: Context | None, options: DiagnoseOptions, result: Diagnosis) -> TextParts:
-    """Yield terminal text on whether messages arrive, and the ranked causes with their fixes."""
     from clwl_spark.tools.diagnose.screen import render_diagnosis
 
     yield from render_diagnosis(result, options.limit)

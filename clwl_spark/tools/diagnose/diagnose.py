@@ -36,7 +36,6 @@ class Symptom:
 
     @property
     def _is_whole_put(self) -> bool:
-        """Whether the user named both the queue manager and the queue or topic."""
         return bool(self.qmgr.strip() and self.object_name.strip())
 
     @property
@@ -148,7 +147,6 @@ def diagnose_evidence(
 
 
 def _failed_call_findings(estate: Estate, files: EvidenceFiles, symptom: Symptom) -> list[Finding]:
-    """Explain the failed MQ calls in application logs, and the one that the user reported."""
     findings = list(call_findings(files.calls, estate.paths, estate.find_stored))
     # A bare reason code from the user adds nothing if the logs have that code too.
     logged_reasons = {call.reason for call in files.calls.groups}

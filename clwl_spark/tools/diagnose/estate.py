@@ -30,13 +30,7 @@ from clwl_spark.routing.paths.verdicts import describe_assumptions
 from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.tables import (
-    GATE_RESULTS,
-    MESSAGES,
-    OBSERVED_ROUTES,
-    SNAPSHOTS,
-    XMITQ_LINKS,
-)
+from clwl_spark.tables import GATE_RESULTS, MESSAGES, OBSERVED_ROUTES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.diagnose.diagnose import Symptom, diagnose_evidence
@@ -138,7 +132,6 @@ def examine_estate(
 
 
 def _check_sender_is_defined(put: Put | None, network: Network, files: EvidenceFiles) -> None:
-    """Raise UsageError if the user asks about a put on a queue manager without definitions."""
     if put and put.qmgr not in network.defined:
         hint = "; use --observer NAME for files that name none" if files.guessed else ""
         raise UsageError(

@@ -24,7 +24,7 @@ from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.routing.paths.model import Ending, Put
-from clwl_spark.tools.diagnose.authority import NOT_AUTHORIZED, denial_subject
+from clwl_spark.tools.diagnose.authority import NOT_AUTHORIZED, channel_subjects, denial_subject
 from clwl_spark.tools.diagnose.logs import is_long_before
 
 if TYPE_CHECKING:
@@ -171,17 +171,13 @@ def _combine_failures(failures: Sequence[Failure], prefixes: Sequence[str]) -> l
 
 
 def _is_deleted_dynamic_queue(failure: Failure, prefixes: Sequence[str]) -> bool:
-    """Return whether a put failed because its target is a dynamic queue that no longer exists.
-
-    `prefixes` are those with which the names of dynamic queues begin, such as `AMQ.`.
-    """
+    """Return whether a put failed because its target is a dynamic queue that no longer exists."""
     name = failure.put.object_name
     is_dynamic = dynamic_pattern(name, prefixes) or _GENERATED.fullmatch(name)
     return failure.reason in _QUEUE_GONE and bool(is_dynamic)
 
 
 def _waiting_finding(failure: Failure) -> Finding:
-    """Build the finding for messages that were seen on a transmission queue."""
     put = failure.put
     channel = failure.channel
     count = counted(failure.messages, "message")
@@ -198,12 +194,11 @@ def _waiting_finding(failure: Failure) -> Finding:
         evidence=(failure.evidence,),
         held=failure.messages,
         depth=Depth.EFFECT,
-        subjects=(("status", put.qmgr, channel), ("channel", channel)) if channel else (),
+        subjects=channel_subjects(put.qmgr, channel),
     )
 
 
 def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) -> Finding:
-    """Build the finding for messages that were refused or dead-lettered with a reason code."""
     put = failure.put
     summary = _describe_failed_put(failure, code)
     fix = fill_template(reason_code(code).fix, {"queue": put.object_name})
@@ -240,7 +235,6 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
 
 
 def _describe_failed_put(failure: Failure, code: int) -> str:
-    """Return the sentence that says how many messages were refused or dead-lettered, and why."""
     put = failure.put
     reason = reason_code(code)
     # Without a dead-letter queue in the failure, the put was refused to the application.
@@ -350,7 +344,6 @@ def _with_doubtful_retry(finding: Finding, harms: Sequence[Ending], *, keeps_fix
 
 
 def _with_successful_retry(finding: Finding, failure: Failure) -> Finding:
-    """Add that a retry would succeed, and how to make it."""
     fix = "Retry the messages with the dead-letter queue handler, runmqdlq."
     if failure.queue is None:
         fix = (
@@ -448,7 +441,6 @@ def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
 
 
 def _call_evidence(call: Call, occurrences: Occurrences) -> Evidence:
-    """Return the log file, line and details of a failed MQ call, as evidence for a finding."""
     fields = {
         "call": call.verb,
         "reason": call.reason,
@@ -526,7 +518,6 @@ def _describe_call(call: Call) -> str:
 
 
 def _authority_fix(call: Call) -> str:
-    """Return advice on granting access, for an MQ call that failed with MQRC_NOT_AUTHORIZED."""
     # On z/OS, the log can name the RACF resource, class and access that were denied.
     if call.racf:
         resource, kind, access = call.racf
@@ -648,7 +639,6 @@ def _wrong_port_note(used_ports: Sequence[str], qmgr: str, network: Network) -> 
 
 
 def _suggest_similar(name: str, known: Sequence[str]) -> str:
-    """Return the end of a sentence, which suggests the most similar known name, if any."""
     by_case = {other.upper(): other for other in known}
     close = get_close_matches(name.upper(), by_case, 1)
     return f", but there is {by_case[close[0]]}." if close else "."

@@ -174,7 +174,6 @@ class _Sorter:
             self._add_path(path, str(path))
 
     def add_standard_input(self) -> None:
-        """Read MQ logs, message dumps or definitions from stdin, which can be an archive."""
         head = sys.stdin.buffer.read(_BLOCK)
         if detect_container(head):  # An archive is not read in order, so it needs a copy.
             self._add_path(self._copy_to_temporary_file(head, sys.stdin.buffer), "standard input")
@@ -182,7 +181,6 @@ class _Sorter:
             self._add_stream(head, sys.stdin.buffer, "standard input", None)
 
     def add_upload(self, name: str, content: bytes) -> None:
-        """Read MQ logs, message dumps or definitions from an uploaded file's bytes."""
         self._add_path(self._copy_to_temporary_file(content, BytesIO()), name)
 
     def finished(self, member: Sequence[str]) -> EvidenceFiles:
@@ -509,7 +507,6 @@ def _is_csv_export(text: str) -> bool:
 
 
 def _has_configuration(text: str) -> bool:
-    """Return whether a text has a line that looks like MQSC or DISPLAY output."""
     # A pattern marks the start of a line by a newline, so the first line needs one too.
     return any(pattern.search(f"\n{text}") for pattern in _CONFIGURATION)
 

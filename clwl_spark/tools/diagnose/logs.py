@@ -64,6 +64,10 @@ class _History:
     worked_elsewhere: str
 
 
+def _is_named(event: LogEvent) -> bool:
+    return "channel" in event.values or "queue" in event.values
+
+
 def _time(order: Order) -> str:
     time, _ = order
     return time
@@ -136,7 +140,6 @@ def _last_failures(logs: ErrorLogs, status_of: StatusLookup) -> Iterator["_Failu
 
 
 def _with_assessment(finding: Finding, impact: Impact, note: str) -> Finding:
-    """Give a channel's finding its impact, and the note on whether the failure continues."""
     # An error that is over must not be taken for the cause of a current symptom.
     may_continue = impact.is_cause and impact != Impact.RISK
     return replace(
@@ -180,8 +183,7 @@ def _limit_certainty(finding: Finding, event: LogEvent) -> Finding:
     That is so if the entry has no time, or if the finding is harm but the entry names no channel or
     queue.
     """
-    is_named = "channel" in event.values or "queue" in event.values
-    if event.log.is_timed and (is_named or finding.impact != Impact.HARM):
+    if event.log.is_timed and (_is_named(event) or finding.impact != Impact.HARM):
         return finding
     summary = finding.summary if event.log.is_timed else f"{finding.summary} {_NO_TIME}"
     impact = max(finding.impact, Impact.SUSPECTED)
@@ -290,7 +292,7 @@ class _Failure:
     @property
     def is_named(self) -> bool:
         """Whether one of the errors names a channel or a queue."""
-        return any("channel" in error.values or "queue" in error.values for error in self.errors)
+        return any(map(_is_named, self.errors))
 
     @property
     def is_message_channel(self) -> bool:
@@ -394,7 +396,6 @@ def _cases_by_cause(failure: _Failure) -> list[_Case]:
 
 
 def _cases_by_later_success(failure: _Failure) -> list[_Case]:
-    """List the cases in which the log shows that the channel ran after its failure."""
     has_run_since = max(failure.started, failure.worked) > failure.failed
     works_only_for_others = (
         has_run_since
@@ -441,7 +442,6 @@ def _cases_of_vague_entries(failure: _Failure) -> list[_Case]:
 
 
 def _cases_of_doubt(failure: _Failure) -> list[_Case]:
-    """List the remaining reasons why a failure is only suspected to stop messages."""
     # If the previous attempt also failed a short while ago, the next is expected to fail too.
     keeps_failing = failure.previous_abend > failure.worked and failure.is_failed_retry
     never_abended = failure.started != _NEVER and not failure.abends

@@ -19,7 +19,7 @@ from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import OUTCOMES
 from clwl_spark.tables.backlogs import NOT_PREDICTED, UNEXPECTED_ROUTE
-from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros, optional_datetime, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.diagnose.sources import Estate
@@ -92,7 +92,6 @@ def _apply_doubts(
 
 
 def _failed_in_files(estate: Estate) -> set[tuple[str, str]]:
-    """Return the queue manager and object of each put that failed in the user's own files."""
     return {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
 
 
@@ -164,7 +163,7 @@ def _periods_of(context: Context, snapshot_id: str) -> tuple[TimeSpan, TimeSpan]
     if snapshot_id not in starts:
         return None
     later_starts = [start for start in starts.values() if start > starts[snapshot_id]]
-    until = from_epoch_micros(min(later_starts)) if later_starts else None
+    until = optional_datetime(min(later_starts, default=None))
     last_put = covered_period(context.lake.during(TimeSpan(until=until))).last_put
     if last_put is None:
         return None

@@ -45,7 +45,6 @@ from clwl_spark.routing.paths.findings import Depth, Finding, Impact
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import ARRIVED, Hop, Put
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
@@ -56,6 +55,7 @@ from clwl_spark.tools.diagnose.stored_split import (
     StoredSplit,
     first_hop_decides,
     hop_weights,
+    is_limited,
     past_shares,
     stored_split,
 )
@@ -214,7 +214,10 @@ class _SkewAnalysis:
         ends = self.ends
         simulation = self.simulation
         ends.recorded = _recorded_ends(simulation.traffic.records, simulation.put)
-        has_bound = self.stored.has_bound if self.stored else _has_bound(simulation.rows)
+        if self.stored:
+            has_bound = self.stored.has_bound
+        else:
+            has_bound = any(row[IS_OWN] and row[c.BOUND] for row in simulation.rows)
         ends.doubt = _doubt(simulation.choosing, has_bound=has_bound)
         if ends.recorded and self.stored:
             # The stored shares follow the records, and so would always agree with them.
@@ -301,19 +304,13 @@ def _own_messages(rows: Sequence[Row]) -> int:
     return sum(row[COUNT] for row in rows if row[IS_OWN] and row[hop_columns.DISPOSITION])
 
 
-def _has_bound(rows: Sequence[Row]) -> bool:
-    """Return whether any of the put's own messages followed an earlier binding."""
-    return any(row[IS_OWN] and row[c.BOUND] for row in rows)
-
-
 def _doubt(choosing: Sequence[Hop], *, has_bound: bool) -> str:
-    """Return why a put's recorded shares cannot be tested, or ""."""
     # The records count messages, which are the choices only if none is bound.
     if has_bound:
         return "handles are bound, so run clwl conform to count their choices"
-    # Only CLWLMRUC leaves a valid route without a share.
-    is_limited = any(not route[EXPECTED_SHARE] for hop in choosing for route in hop.routes)
-    return "with CLWLMRUC, earlier puts decide which hosts are used" if is_limited else ""
+    if any(is_limited(hop) for hop in choosing):
+        return "with CLWLMRUC, earlier puts decide which hosts are used"
+    return ""
 
 
 def _latest_messages(messages: DataFrame, put: Put, senders: set[str]) -> pa.Table:
@@ -352,7 +349,6 @@ def _arrives(row: Row) -> int:
 
 
 def _arrivals(rows: Sequence[Row]) -> Counter[str]:
-    """Count the put's own messages by the queue manager where they arrive."""
     counts: Counter[str] = Counter()
     for row in rows:
         if row[IS_OWN] and _arrives(row):
@@ -453,7 +449,6 @@ def _new_members(
 
 
 def _define_receiver(member: _NewMember, cluster: str, priority: int) -> str:
-    """Return the MQSC that copies a member's CLUSRCVR into `cluster`, with a new CLWLPRTY."""
     return commands.define(
         "CHANNEL",
         member.channel,
@@ -538,10 +533,7 @@ def _shared_channel_finding(
 
 
 def _recorded_split_finding(ends: Split) -> Finding:
-    """Build the finding for records that neither the weights nor the known traffic explain.
-
-    `ends` has the put's recorded and routed counts, by the host at the end of the path.
-    """
+    """Build the finding for records that neither the weights nor the known traffic explain."""
     put = ends.put
     return Finding(
         "recorded-split",

@@ -10,6 +10,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import Finding, Impact
 from clwl_spark.routing.paths.verdicts import percent
+from clwl_spark.rows import without_empty
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.diagnose.sources import PutDiagnosis, PutSplit
 from clwl_spark.tools.shared.host_shares_screen import share_parts
@@ -47,7 +48,6 @@ def render_diagnosis(diagnosis: Diagnosis, limit: int = 20) -> list[Text | Listi
 
 
 def _minor_finding_lines(impact: Impact, findings: Sequence[Finding]) -> Iterator[Text]:
-    """Yield a count of findings that are too minor to be causes, with a few examples."""
     heading = f"{_LABELS[impact]}: {len(findings):,}"
     # An unclear finding may still matter, so it gets its summary and advice, and not only its name.
     if impact == Impact.UNCLEAR:
@@ -64,7 +64,6 @@ def _minor_finding_lines(impact: Impact, findings: Sequence[Finding]) -> Iterato
 
 
 def _input_lines(diagnosis: Diagnosis, limit: int) -> Iterator[Text]:
-    """Yield the problems in the input, the files that were skipped, and what was examined."""
     damage = diagnosis.damage
     if damage.count:
         yield Text(f"Problems in the input: {damage.count:,}", "yellow")
@@ -89,10 +88,7 @@ def _examples(names: Sequence[str], total: int) -> str:
 def _split_lines(
     split: PutSplit, causes: Sequence[Finding], limit: int
 ) -> Iterator[Text | Listing]:
-    """Yield terminal lines with each destination's share of a put's messages.
-
-    A last line says how many of the diagnosed faults affect this put, unless all do.
-    """
+    """Yield terminal lines with each destination's share of a put's messages."""
     yield Text(f"\n{split.text}", "bold")
     yield from _destination_lines(split, limit)
     yield from (Text(note, "dim") for note in split.notes)
@@ -107,9 +103,8 @@ def _split_lines(
 
 
 def _destination_lines(split: PutSplit, limit: int) -> Iterator[Text]:
-    """Yield each destination's share by the weights, and its other shares if they are known."""
     optional = {"routed": split.routed, "recorded": split.recorded, "after fix": split.after_fix}
-    columns = {heading: shares for heading, shares in optional.items() if shares}
+    columns = without_empty(optional)
     if columns:
         yield Text(f"  weights{_aligned(columns)}  ({counted(split.messages, 'message')})", "dim")
     destinations = split.destinations[: limit or None]
@@ -165,7 +160,6 @@ def cause_lines(
 
 
 def _cause_heading(number: int, cause: Finding) -> Text:
-    """Return a cause's numbered title, with its impact, how certain it is, and its size."""
     notes = ["established" if cause.established else "likely", *cause.sizes]
     # `is_estimate` means that no message has met the fault yet.
     is_potential = cause.impact == Impact.HARM and cause.is_estimate

@@ -20,7 +20,7 @@ from clwl_spark.checks.usage import FlowUsage
 from clwl_spark.errors import ClwlError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED, rule_numbers_in_order
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import join_names, other_than
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, Algorithm, Bind, DefBind, Via
 from clwl_spark.routing.paths.caches import stale_columns
 from clwl_spark.routing.paths.causes import Exclusion, excluded_instances
@@ -41,6 +41,7 @@ from clwl_spark.routing.paths.subscription_scopes import excluded_subscriptions
 from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.sources import PutSplit, SplitDestination
+from clwl_spark.tools.diagnose.stored_split import hop_weights
 from clwl_spark.tools.explain.wording import elimination_reasons
 from clwl_spark.tools.shared.fixes import extract_commands, paths_after_commands
 
@@ -79,7 +80,7 @@ def _not_chosen(network: Network, flow: Flow, algorithm: Algorithm) -> dict[tupl
     order = [*rule_numbers_in_order(algorithm), None]
     reasons = {}
     for hop, _ in _deciding_hops(network, flow):
-        used = {route[c.DEST_QMGR] for route in _routes_in_use(hop)}
+        used = hop_weights(hop)
         whys = elimination_reasons(hop.candidates, hop.place.qmgr, hop.place.via, algorithm)
         # A host's reason is the rule that removed its last route, so that one is written last.
         pairs = zip(hop.candidates, whys, strict=True)
@@ -209,7 +210,7 @@ def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
         if not improvement:
             return ""
         # The split already has the notes that apply without the fix.
-        new_notes = [note for note in binding_notes([after]) if note not in known_notes]
+        new_notes = other_than(binding_notes([after]), *known_notes)
         return " ".join([f"{improvement}.", *new_notes])
 
     return effect
@@ -246,7 +247,6 @@ def _deciding_hops(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedP
 
 
 def _routes_in_use(hop: Hop) -> list[Row]:
-    """Return the routes of a hop that get a share of its messages."""
     return [route for route in hop.routes if route[EXPECTED_SHARE]]
 
 
@@ -288,7 +288,6 @@ def _local_preference_findings(
 
 
 def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
-    """Yield a finding for each cluster route that a put avoids because of its channel status."""
     qmgr = hop.place.qmgr
     for candidate in hop.candidates:
         if candidate[c.ELIMINATED_BY] not in _BY_STATUS:
@@ -328,7 +327,6 @@ def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
 
 
 def _weight_finding(network: Network, hop: Hop, route: Row, total_weight: int) -> Finding:
-    """Build the finding for a route whose CLWLWGHT makes a hop's split uneven."""
     host = route[c.DEST_QMGR]
     channel = route[c.CHANNEL]
     weight = route[c.CLWLWGHT]
@@ -347,7 +345,6 @@ def _weight_finding(network: Network, hop: Hop, route: Row, total_weight: int) -
 def _several_receivers_findings(
     network: Network, by_host: Mapping[str, Sequence[Row]]
 ) -> Iterator[Finding]:
-    """Yield a finding for each host that has more routes than another."""
     fewest = min(map(len, by_host.values()))
     for host, routes in by_host.items():
         if len(routes) == fewest:
@@ -415,7 +412,6 @@ def _exclusion_finding(
     hosts: Sequence[str],
     exclusion: Exclusion,
 ) -> Finding:
-    """Build the finding for excluded instances, about the definition that is responsible."""
     kind = "not-a-candidate"
     owner = hosts[0]
     row = planned.index.queue(owner, name) or {}
@@ -484,7 +480,7 @@ def _alias_fix(network: Network, remote: Row, qmgr: str) -> str:
 
 def _bind_on_open_findings(network: Network, hop: Hop, planned: PlannedPut) -> Iterator[Finding]:
     """Yield a finding if DEFBIND(OPEN) sends all messages of a handle to one of several hosts."""
-    hosts = sorted({route[c.DEST_QMGR] for route in _routes_in_use(hop)})
+    hosts = sorted(hop_weights(hop))
     binds = hop.place.bind != Bind.NOT_FIXED and hop.plan[c.BIND_DEFAULT] == DefBind.OPEN
     # Over a cluster channel, the binding is the one that the sender chose.
     if len(hosts) <= 1 or planned.is_from_cluster or not binds:

@@ -7,7 +7,7 @@ Source: SEMANTICS 5 and C1. A balancing history outlasts a change to a queue, so
 routed again from an empty one.
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -20,6 +20,7 @@ from clwl_spark.routing.paths.findings import Depth, Finding, Impact
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.rows import sum_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
@@ -30,11 +31,14 @@ from clwl_spark.tools.shared.host_shares import HostShare, HostShares, ShareReas
 
 def hop_weights(hop: Hop) -> dict[str, float]:
     """Return each next queue manager's share of a hop, by the weights."""
-    weights: dict[str, float] = defaultdict(float)
-    for route in hop.routes:
-        if route[EXPECTED_SHARE]:
-            weights[route[c.DEST_QMGR]] += route[EXPECTED_SHARE]
-    return dict(weights)
+    return sum_by(
+        (route[c.DEST_QMGR], route[EXPECTED_SHARE]) for route in hop.routes if route[EXPECTED_SHARE]
+    )
+
+
+def is_limited(hop: Hop) -> bool:
+    """Return whether CLWLMRUC applies. Nothing else leaves a valid route without a share."""
+    return not all(route[EXPECTED_SHARE] for route in hop.routes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +147,6 @@ def first_hop_decides(flow: Flow, choosing: Sequence[Hop]) -> bool:
 
 
 def _is_at(row: HostShare, hop: Hop) -> bool:
-    """Return whether a row counts the choices of the put that a hop makes."""
     place = hop.place
     own = (row.qmgr, row.at_object_name, row.at_object_qmgr)
     return own == (place.qmgr, place.object_name, place.object_qmgr)
@@ -172,8 +175,7 @@ def _has_same_routes(stretch: Sequence[HostShare], hop: Hop) -> bool:
         return False
     weights = hop_weights(hop)
     # The view's expected shares ignore CLWLMRUC, so they differ if it leaves a route out.
-    is_limited = not all(route[EXPECTED_SHARE] for route in hop.routes)
-    return is_limited or all(isclose(expected[host], share) for host, share in weights.items())
+    return is_limited(hop) or all(isclose(expected[host], share) for host, share in weights.items())
 
 
 def _catching_up_finding(hop: Hop, host: str, chosen: Counter[str]) -> Finding:

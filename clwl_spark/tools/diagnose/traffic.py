@@ -40,13 +40,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import (
-    MESSAGES,
-    OBSERVED_ROUTES,
-    OUTCOMES,
-    SNAPSHOTS,
-    STATUS_EVENTS,
-)
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.loading import AT, ORIGIN
@@ -223,10 +217,7 @@ def _messages_with_part(lake: Lake, is_own: Column, is_routed: Column) -> DataFr
 
 
 def _problems_by_ending(sums: DispositionCounts) -> dict[Ending, list[tuple[Put, float]]]:
-    """Return the (put, number of messages) pairs of each ending that is harmful or has no reader.
-
-    An ending says how and where messages end.
-    """
+    """Return the (put, messages) pairs of each ending that is harmful or has no reader."""
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     for count in sums.counts:
         ending = count.ending
@@ -266,7 +257,6 @@ def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
 
 
 def _failures_in(records: pa.Table, file_name: str) -> Iterator[Failure]:
-    """Yield a failure for each put and reason code in one file's `observed_routes`."""
     reason = pc.field(c.REASON)
     # _WARNINGS has 0 and the reason codes with which a put still succeeds.
     failed = records.filter(reason.is_valid() & ~reason.isin(_WARNINGS))
@@ -303,7 +293,6 @@ def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:
 
 
 def _inactive_finding(event: Row) -> Finding:
-    """Build the finding for a queue manager whose latest event says that it ended."""
     qmgr = event[c.QMGR]
     return Finding(
         "not-active",

@@ -305,7 +305,6 @@ def _hosts_to_check(put: PlannedPut) -> list[tuple[str, str]]:
 
 
 def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
-    """Note if a sender's channel statuses are unknown, and warn if a put uses one that is down."""
     routes = _remote_routes(put)
     if routes and not put.index.lookup(CHANNEL_STATUS, c.QMGR, [put.qmgr]):
         yield _caveat(
@@ -327,7 +326,6 @@ def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_stale_records(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if the sender routes by a cached record that differs from its owner's definition."""
     for record in records_used_by(Network(put.index), put.qmgr):
         if record.concerns(put):
             # If the cached record is the newer of the two, it is the files that may be old, so only
@@ -468,7 +466,6 @@ def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
-    """Note that MQ may return 2051 instead of 2268 when every instance is PUT(DISABLED)."""
     if put.reason == Reason.CLUSTER_PUT_INHIBITED and not put.is_publication:
         yield _caveat(
             put,
@@ -478,7 +475,6 @@ def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
-    """Warn if a put's predicted route depends on queues that the snapshot may not contain."""
     # This is False if only a filtered DISPLAY listed the queues, and None if it is unknown.
     is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
     partial = (
@@ -518,7 +514,6 @@ def _check_intra_group_queuing(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_local_queue(put: PlannedPut) -> Iterator[Finding]:
-    """Note if a put goes to a local model queue, or to a local queue that has a STREAMQ."""
     is_local = put.plan[c.KIND] == PlanKind.LOCAL or any(route[c.IS_LOCAL] for route in put.routes)
     reaches_local_queue = is_local and not put.reason and not put.is_publication
     queue = put.own(put.name) if reaches_local_queue else None
@@ -566,7 +561,6 @@ def _caveat_applies(put: PlannedPut, caveat: Caveat) -> bool:
 
 
 def _involved_objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
-    """Yield (queue manager, kind, name) of the objects that a put involves."""
     yield put.qmgr, "QMGR", put.qmgr
     queues = [definition[c.QUEUE] for definition in put.definitions]
     xmitqs = [row[c.XMITQ] for row in (put.plan, *put.routes) if row[c.XMITQ]]
@@ -592,7 +586,6 @@ def _topics_above(put: PlannedPut) -> list[Row]:
 
 
 def _topic_levels(put: PlannedPut) -> list[str]:
-    """Return a publication's topic string and all of its ancestors."""
     string = topic_string(put.plan)
     return [] if string is None else list(accumulate(string.split("/"), "{}/{}".format))
 

@@ -8,7 +8,12 @@ from rich.text import Text
 
 from clwl_spark.checks.binding_notes import LONG_RUN, binding_sentence
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.cli.screen.verdicts import (
+    dispositions_table,
+    problem_lines,
+    verdict_lines,
+    warning_lines,
+)
 from clwl_spark.cli.screen.wording import on_qmgr
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
@@ -49,7 +54,7 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     parts += [Text(line) for line in explanation_cause_lines(explanation)]
     parts.append(Text(resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
-    parts += [Text(f"warning: {text}", style="yellow") for text in _other_warnings(explanation)]
+    parts += warning_lines(_other_warnings(explanation))
     if explanation.candidates:
         parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:

@@ -97,7 +97,6 @@ def _rule_positions(algorithm: Algorithm) -> dict[int | None, int]:
 
 
 def _not_in_cluster_text(elimination: _Elimination) -> str:
-    """Describe rule 1: the sender is not in the candidate's cluster."""
     row = elimination.row
     # Each cluster column is paired with the flag that says whether the sender is in that cluster.
     flags = ((c.INSTANCE_CLUSTER, c.INSTANCE_SHARED), (c.CHANNEL_CLUSTER, c.CHANNEL_SHARED))
@@ -106,26 +105,22 @@ def _not_in_cluster_text(elimination: _Elimination) -> str:
 
 
 def _cluster_mismatch_text(elimination: _Elimination) -> str:
-    """Describe rule 2: the channel and the instance are in different clusters."""
     row = elimination.row
     instance = _INSTANCE_NOUNS[row[c.KIND]]
     return f"channel is in {row[c.CHANNEL_CLUSTER]}, the {instance} in {row[c.INSTANCE_CLUSTER]}"
 
 
 def _put_disabled_text(elimination: _Elimination) -> str:
-    """Describe rule 5: `PUT(DISABLED)` for a queue, or `PUB(DISABLED)` for a topic."""
     return "PUB(DISABLED)" if elimination.row[c.KIND] == PlanKind.TOPIC else "PUT(DISABLED)"
 
 
 def _local_preferred_text(elimination: _Elimination) -> str:
-    """Describe rule 6: why a local instance is preferred to remote ones."""
     if elimination.via == Via.CLUSTER:
         return "local queue preferred: the message arrived over a cluster channel"
     return "local queue preferred: CLWLUSEQ(LOCAL)"
 
 
 def _suspended_text(elimination: _Elimination) -> str:
-    """Describe rule 7: the destination is suspended, and a rival is not."""
     row = elimination.row
     not_suspended = [rival for rival in elimination.rivals if not rival[c.SUSPENDED]]
     text = f"suspended in cluster {row[c.CHANNEL_CLUSTER]}"
@@ -137,7 +132,6 @@ def _suspended_text(elimination: _Elimination) -> str:
 
 
 def _channel_status_text(elimination: _Elimination) -> str:
-    """Describe rules 8 to 11: a rival's channel has a better status."""
     row = elimination.row
     # The lowest tier is the best status.
     best = min(elimination.rivals, key=lambda rival: rival[c.STATUS_TIER])
@@ -148,7 +142,6 @@ def _channel_status_text(elimination: _Elimination) -> str:
 
 
 def _netprty_text(elimination: _Elimination) -> str:
-    """Describe rule 12: another channel to the same queue manager has a higher NETPRTY."""
     row = elimination.row
     best = max(
         rival[c.NETPRTY] for rival in elimination.rivals if rival[c.DEST_QMGR] == row[c.DEST_QMGR]
@@ -157,7 +150,6 @@ def _netprty_text(elimination: _Elimination) -> str:
 
 
 def _duplicate_route_text(elimination: _Elimination) -> str:
-    """Describe a candidate destination as a duplicate of the same route in another cluster."""
     row = elimination.row
     route_of = itemgetter(c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.IS_ALIAS)
     # Find the cluster of the candidate that was kept for this route. One that only CLWLMRUC
@@ -171,7 +163,6 @@ def _duplicate_route_text(elimination: _Elimination) -> str:
 
 
 def _clwlmruc_text(elimination: _Elimination) -> str:
-    """Describe rule 15: CLWLMRUC keeps only the most recently used routes."""
     # Rule 15 keeps exactly CLWLMRUC remote routes, so counting the survivors gives its value.
     limit = sum(
         rival[c.ELIMINATED_BY] is None and not rival[c.IS_LOCAL] for rival in elimination.rivals

@@ -70,7 +70,6 @@ def _weight_rows(query: Changeable, receivers: Sequence[Row]) -> list[Row]:
 
 
 def _with_on_clause(qmgr: str, command: str) -> str:
-    """Append `ON qmgr` to an MQSC command, as `clwl what-if --change` takes it."""
     return f"{command} ON {quote_name(qmgr)}"
 
 

@@ -77,7 +77,6 @@ queue manager that is down.
 
 
 def _put_json(put: Put) -> Row:
-    """Return a put as JSON, with the options that can change its path: via, bind and length."""
     return put.to_json() | {"via": put.via, "bind": put.bind, "length": put.length}
 
 
@@ -422,7 +421,6 @@ class _MapRequest:
 
 
 def _draw_snapshot(context: Context, request: _MapRequest) -> FlowMap:
-    """Build the diagram of the requested flows under a snapshot as it is, without a change."""
     paths = snapshot_paths(context, request.snapshot_id)
     # Puts that differ only in persistence are merged, unless that affects how they end.
     traffic = paths.merged_by_persistence(recorded_puts(context, paths, by_persistence=True))
@@ -509,7 +507,6 @@ def _cause_by_number(context: Context, snapshot_id: str, wanted: str) -> Finding
 
 
 def _flows_of_topic(paths: Paths, traffic: Mapping[Put, float], name: str) -> Selection:
-    """Return the recorded publications to a topic, or the possible ones if none is recorded."""
     topic = (ObjectType.TOPIC.value, name)
     recorded = [put for put in traffic if (put.object_type, put.object_name) == topic]
 

@@ -208,7 +208,6 @@ def snapshot_overview(
 
 
 def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]:
-    """Return the overview's whole lists, by the names of their fields."""
     channels = _unhealthy_channels(context, objects)
     without_reader = _cluster_queues_without_reader(objects)
     suspended = [row for rows in objects.receivers.values() for row in rows if row[c.SUSPENDED]]

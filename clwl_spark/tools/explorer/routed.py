@@ -354,7 +354,6 @@ def _ends_with(ending: Sequence[str]) -> Column:
 
 
 def _message_json(row: Row, key: str | None, kept: Row) -> Row:
-    """Return a listed message. `message` is its key, which a rerun keeps."""
     message_id = row[c.MESSAGE_ID]
     return row | {
         "message": key,

@@ -97,7 +97,6 @@ def _topic_strings(context: Context, objects: Inventory) -> set[str]:
 
 
 def _searchable_channels(definitions: list[Row]) -> Iterator[Row]:
-    """Yield each channel name once, with the queue manager of its last definition."""
     owners = {row[c.CHANNEL]: row[c.QMGR] for row in definitions}
     for channel, qmgr in owners.items():
         if channel:
@@ -105,7 +104,6 @@ def _searchable_channels(definitions: list[Row]) -> Iterator[Row]:
 
 
 def _searchable_hosts(receivers: list[Row], other_channels: list[Row]) -> Iterator[Row]:
-    """Yield each address in a CONNAME, with its queue manager or else its channel."""
     # A CLUSRCVR gives its own queue manager's address. Other channels give their partner's.
     hosts = dict.fromkeys(
         (address, c.QMGR, receiver[c.QMGR])

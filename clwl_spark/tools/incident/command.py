@@ -79,7 +79,6 @@ def run(context: Context, options: IncidentOptions) -> Incident:
 
 
 def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:
-    """Yield terminal text on a routing incident: causes, changed routes, stuck messages, advice."""
     from clwl_spark.tools.incident.screen import render_incident
 
     diff_command = context.command_line("diff", result.before, result.after)

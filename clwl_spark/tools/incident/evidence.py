@@ -14,14 +14,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
-from clwl_spark.mq.vocabulary import (
-    DEFAULT_STATUS,
-    STATUS_TIERS,
-    Bind,
-    ChannelType,
-    PlanKind,
-    Via,
-)
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, Bind, ChannelType, PlanKind, Via
 from clwl_spark.routing.paths.channels import Link
 from clwl_spark.routing.paths.compare import FlowComparison
 from clwl_spark.routing.paths.model import Hop, Put
@@ -291,7 +284,6 @@ def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
 
 
 def _is_put_to_object(puts: PutFilter) -> Column:
-    """Return a Spark filter for routed messages that were put or resolve to the selected object."""
     name = F.lit(puts.object_name)
     is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
     is_named |= F.col(c.OBJECT_NAME) == name
@@ -533,7 +525,6 @@ def _resolved_names(hop: Hop) -> Iterator[str]:
 def _matching_subscriptions(
     topology: TopologyFrames, strings: Collection[str]
 ) -> frozenset[tuple[str, str]]:
-    """Return (queue manager, name) of the subscriptions that match any of the topic strings."""
     if not strings:
         return frozenset()
     subs = topology.subscriptions

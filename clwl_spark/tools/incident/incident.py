@@ -28,7 +28,7 @@ from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RECENTLY_USED, RESUMED
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import join_names, other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, ObjectType, PlanKind, Via
 from clwl_spark.routing.links.hops import paths_by_snapshot
@@ -49,7 +49,7 @@ from clwl_spark.routing.paths.readers import (
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing.paths.visits import walk_hops
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, sum_by
 from clwl_spark.snapshots.catalog import (
     MissingSnapshotError,
     SnapshotCatalog,
@@ -99,6 +99,7 @@ from clwl_spark.tools.incident.model import (
     IncidentPut,
     IncidentWay,
     WaitingMessages,
+    lost_ways,
 )
 from clwl_spark.tools.incident.undo import with_undo
 from clwl_spark.tools.shared.fixes import (
@@ -207,7 +208,7 @@ def path_fixes(comparison: FlowComparison, puts: Sequence[IncidentPut]) -> list[
 
     Faults that the advice for restoring a lost route already covers are left out.
     """
-    remedies = [way.remedy for _, way in _lost_ways(puts)]
+    remedies = [way.remedy for _, way in lost_ways(puts)]
 
     def is_covered(ending: Ending) -> bool:
         """Return whether a remedy names the queue manager and the object that are at fault."""
@@ -233,7 +234,7 @@ def simulate_advice(
     network = paths.network
     advised = {command for fix in fixes for command in extract_commands(network, fix)}
     restorable = []
-    for put, way in _lost_ways(puts):
+    for put, way in lost_ways(puts):
         # A remedy has the form `on QM1: COMMAND`, but `extract_commands` expects `COMMAND on QM1`.
         where, _, remedy = way.remedy.partition(": ")
         if complete := extract_commands(network, f"{remedy} {where}"):
@@ -250,11 +251,6 @@ def simulate_advice(
     flows = fixed.flows(change.put for change in comparison.changes)
     warnings = _still_lost_warnings(fixed, network.snapshot_id, restorable)
     return FixCheck(mqsc, worst_assessment(flows.values())), warnings
-
-
-def _lost_ways(puts: Sequence[IncidentPut]) -> list[tuple[IncidentPut, IncidentWay]]:
-    """Return each route that was lost in an incident, with its put."""
-    return [(put, way) for put in puts for way in put.ways if way.is_lost]
 
 
 def _still_lost_warnings(
@@ -382,8 +378,7 @@ def _reopen_step(binding: BoundMessages) -> str:
 
 
 def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
-    """List the remedies of the lost routes, and advise a review if one of them has none."""
-    remedies = [way.remedy for _, way in _lost_ways(puts)]
+    remedies = [way.remedy for _, way in lost_ways(puts)]
     distinct = list(dict.fromkeys(filter(None, remedies)))
     steps = distinct[:_MAX_REMEDIES]
     unlisted = len(distinct) - len(steps)
@@ -407,8 +402,7 @@ def _reader_steps(puts: Sequence[IncidentPut]) -> Iterator[str]:
 def _reallocation_steps(
     waiting: Sequence[WaitingMessages], until: int, lake_arguments: Sequence[str]
 ) -> Iterator[str]:
-    """Yield a `clwl reallocate` command for each cluster channel that is down with a backlog."""
-    at = _timestamp_text(until)
+    at = format_micros(until)
     reallocatable = [backlog for backlog in waiting if backlog.is_down and backlog.is_cluster]
     for backlog in reallocatable[:_MAX_LISTED]:
         arguments = [*lake_arguments, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
@@ -483,9 +477,7 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
     down = down_channels(inquiry.lake, inquiry.after, senders)
     waiting = waiting_by_channel(inquiry.lake, down, inquiry.selected, inquiry.span.last)
     history, changes_on_paths = inquiry.changes(puts, flows)
-    lost = {
-        (put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in _lost_ways(puts)
-    }
+    lost = {(put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in lost_ways(puts)}
     bound = _bound_to_lost_routes(bound_off_route(inquiry.lake, inquiry.counts), lost)
     routed = inquiry.dispositions()
 
@@ -501,12 +493,12 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
     if choice_changes:
         # These would say less than the changes, and would level a design in place of undoing them.
         causes = [cause for cause in causes if not cause.kind.startswith("starved-by-")]
-        recovery = [step for step in recovery if step != _REVIEW_STEP]
+        recovery = other_than(recovery, _REVIEW_STEP)
     advice = [*(step for each in lasting for step in each.steps), *fixes, *recovery]
     return Incident(
         object_name=question.puts.object_name,
-        since=_timestamp_text(span.since),
-        until=_timestamp_text(span.until),
+        since=format_micros(span.since),
+        until=format_micros(span.until),
         before=inquiry.before,
         after=inquiry.after,
         between=[ref.snapshot_id for ref in inquiry.between],
@@ -628,19 +620,15 @@ def _incident_period(
     ends_with_snapshot = any(ref.valid_from == question.until for ref in catalog.refs)
     until = question.until
     if until is None:
-        last = last_put_time(lake, question.puts)
-        until = (
-            last
-            if last is not None and last > question.since
-            else to_epoch_micros(datetime.now(UTC))
-        )
+        until = last_put_time(lake, question.puts)
+        if until is None or until <= question.since:
+            until = to_epoch_micros(datetime.now(UTC))
     if until <= question.since:
         raise UsageError("--until must be later than --since")
     return IncidentPeriod(question.since, until, includes_until=not ends_with_snapshot)
 
 
 def _skipped_warnings(skipped: int) -> list[str]:
-    """Return a warning if the history of changes had to skip this many snapshots."""
     if not skipped:
         return []
     warning = (
@@ -651,7 +639,6 @@ def _skipped_warnings(skipped: int) -> list[str]:
 
 
 def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
-    """Return warnings about destination queues without a reader, and about suspect applications."""
     unread: list[str] = []
     readers: list[InstanceReaders] = []
     for put in puts:
@@ -664,10 +651,6 @@ def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[st
     ]
 
 
-def _timestamp_text(at: int) -> str:
-    return format_micros(at)
-
-
 def _snapshots_around(
     catalog: SnapshotCatalog, span: IncidentPeriod
 ) -> tuple[str, list[SnapshotRef]]:
@@ -678,7 +661,7 @@ def _snapshots_around(
     name, valid_from = next(iter(catalog.history(first).items()))
     if span.since <= to_epoch_micros(valid_from):
         raise MissingSnapshotError(
-            f"no snapshot covers the time before {_timestamp_text(span.since)}, so there is no "
+            f"no snapshot covers the time before {format_micros(span.since)}, so there is no "
             f"earlier configuration to compare with: the first valid snapshot in {catalog.root}, "
             f"{name}, takes effect at {format_timestamp(valid_from)}. Specify a later --since"
         )
@@ -742,7 +725,6 @@ def _without_unrelated_aliases(
 
 
 def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
-    """Compute one put's name resolution, candidate destinations and remaining routes."""
     request = Request(paths.network.snapshot_id, *key)
     return paths.plans_of([request])[request]
 
@@ -775,11 +757,7 @@ class _RoutesAtTime(NamedTuple):
 def _routes_at_time(
     side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
 ) -> _RoutesAtTime:
-    """Return a put's route shares at one time, and the reasons why it has no other routes.
-
-    `side` is its plan at that time, and `other` its plan at the other end of the incident. `is_now`
-    is True if `side` is the later one.
-    """
+    """Return a put's route shares at one time, and the reasons why it has no other routes."""
     return _RoutesAtTime(
         _expected_shares(side, qmgr),
         _elimination_texts(side, qmgr, rules),
@@ -853,7 +831,6 @@ def _messages_by_route(
 
 
 def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
-    """Return a sort key that puts lost routes first, and then the largest shares."""
     return (
         not route.is_lost,
         -route.expected_before,
@@ -873,11 +850,7 @@ def _expected_shares(side: PutPlan, qmgr: str) -> dict[RouteKey, float]:
     if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
         to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
         return {RouteKey(to, ""): 1.0} if to else {}
-    shares: dict[RouteKey, float] = {}
-    for route in side.routes:
-        key = route_key(route)
-        shares[key] = shares.get(key, 0.0) + route[EXPECTED_SHARE]
-    return shares
+    return sum_by((route_key(route), float(route[EXPECTED_SHARE])) for route in side.routes)
 
 
 def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[RouteKey, str]:

@@ -72,6 +72,10 @@ class IncidentPut:
     readers: Sequence[InstanceReaders] = ()
 
 
+def lost_ways(puts: Sequence[IncidentPut]) -> list[tuple[IncidentPut, IncidentWay]]:
+    return [(put, way) for put in puts for way in put.ways if way.is_lost]
+
+
 @dataclass(frozen=True, slots=True)
 class BoundMessages:
     """Messages that a binding kept on a lost route during the incident."""

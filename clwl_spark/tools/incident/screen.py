@@ -16,10 +16,10 @@ from rich.text import Text
 from clwl_spark.cli.screen.dispositions import disposition_lines
 from clwl_spark.cli.screen.snapshots import change_location, group_changes_by_object, object_line
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.verdicts import verdict_lines
+from clwl_spark.cli.screen.verdicts import verdict_lines, warning_lines
 from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Verdict
@@ -27,7 +27,13 @@ from clwl_spark.rows import group_by
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.diagnose.screen import cause_lines
 from clwl_spark.tools.incident.history import CHANGED_AT
-from clwl_spark.tools.incident.model import Incident, IncidentChange, IncidentPut, IncidentWay
+from clwl_spark.tools.incident.model import (
+    Incident,
+    IncidentChange,
+    IncidentPut,
+    IncidentWay,
+    lost_ways,
+)
 from clwl_spark.tools.shared.host_shares_screen import share_parts
 
 
@@ -40,7 +46,7 @@ def render_incident(study: Incident, limit: int, diff_command: str) -> list[Rend
         *verdict_lines(study.assessment),
         Text(_headline(study)),
         Text(_snapshots_note(study), style="dim"),
-        *(Text(f"warning: {warning}", style="yellow") for warning in study.warnings[:limit]),
+        *warning_lines(study.warnings[:limit]),
         *_choice_changes(study.choice_changes, limit),
         *cause_lines(_causes_without_projections(study), limit, has_evidence=False),
         # The causes are listed above, so the limit of 0 leaves out the table of problems.
@@ -71,7 +77,6 @@ def _causes_without_projections(study: Incident) -> Sequence[Finding]:
 
 
 def _stuck_messages(study: Incident, limit: int) -> list[RenderableType]:
-    """Render the messages that wait for a channel, and those bound to a lost route."""
     parts: list[RenderableType] = []
     if study.waiting:
         rows = [
@@ -109,7 +114,6 @@ def _advice_lines(study: Incident, limit: int) -> list[RenderableType]:
 
 
 def _headline(study: Incident) -> str:
-    """Return a sentence on the failing puts, the lost routes and the waiting messages."""
     facts = _losses_and_waits(study)
     conclusion = ", and ".join(facts) or _conclusion_without_losses(study)
     return f"{study.object_name} since {study.since}: {_failure_clause(study)}{conclusion}"
@@ -125,12 +129,8 @@ def _failure_clause(study: Incident) -> str:
 
 
 def _losses_and_waits(study: Incident) -> list[str]:
-    """Return the headline's phrases on what an incident changed, and on the messages that wait.
-
-    If routed messages show changes in the choice of hosts, those are counted. Otherwise the phrase
-    gives the number of routes that the puts can no longer take.
-    """
-    lost = sum(way.is_lost for put in study.puts for way in put.ways)
+    """Return the headline's phrases on what an incident changed, and on the messages that wait."""
+    lost = len(lost_ways(study.puts))
     facts = []
     if study.choice_changes:
         facts.append(f"{counted(len(study.choice_changes), 'change')} in the choice of hosts")
@@ -155,7 +155,6 @@ def _conclusion_without_losses(study: Incident) -> str:
 
 
 def _choice_changes(changes: Sequence[IncidentChange], limit: int) -> Iterator[Text]:
-    """Yield the changes that moved most messages, each with how to undo it."""
     if changes:
         yield Text("\nWhat moved the messages", "bold")
     for number, each in enumerate(changes[:limit], 1):
@@ -191,7 +190,6 @@ def _puts_without_final_shares(study: Incident) -> list[IncidentPut]:
 
 
 def _snapshots_note(study: Incident) -> str:
-    """Return a line that names the snapshots in force at an incident's start and end."""
     if not study.between:
         return f"snapshot {study.before} is in force throughout, up to {study.until}"
     more = f", {len(study.between):,} snapshots later" if len(study.between) > 1 else ""
@@ -228,7 +226,6 @@ def _without_sender(put: IncidentPut) -> tuple[object, ...]:
 
 
 def _has_changed(put: IncidentPut) -> bool:
-    """Return whether a put's reason code, shares or set of routes changed in the incident."""
     return put.reason_before != put.reason_after or any(
         way.expected_before != way.expected_after
         or bool(way.verdict_before) != bool(way.verdict_after)
@@ -261,7 +258,7 @@ def _routes_table(puts: Sequence[IncidentPut], *, with_counts: bool) -> Listing:
 
     same_routes = zip(*(put.ways for put in puts), strict=True)
     rows = [_route_row(of_each_put, with_counts=with_counts) for of_each_put in same_routes]
-    verb = "put" if len(puts) > 1 else "puts"
+    verb = plural(len(puts), "puts", "put")
     title = f"{join_names(put.qmgr for put in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
 
@@ -285,7 +282,6 @@ def _route_change_text(route: IncidentWay) -> str:
 
 
 def _topology_changes(study: Incident, limit: int, diff_command: str) -> list[RenderableType]:
-    """Return terminal text on the MQ configuration changes that touch an incident's routes."""
     if not study.between:
         return []
     objects = [

@@ -54,7 +54,6 @@ def _share_only_some_channels(streams: Sequence[RequestStream]) -> bool:
 
 
 def _moved_share(stream: RequestStream, old: Sequence[Fraction], new: Sequence[Fraction]) -> float:
-    """Return the share of a put's messages that changes route, given each route's two shares."""
     gains: dict[int | None, Fraction] = defaultdict(Fraction)
     for number, route in enumerate(stream.routes):
         destination = None if route.is_local else number  # All local routes are one destination.

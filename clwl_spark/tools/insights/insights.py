@@ -34,7 +34,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Algorithm, Bind, DefBind, Pla
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.put_plans import PutPlan, replan_with_statuses
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import columns as c
@@ -144,7 +144,7 @@ def _follow_in_batches(
     # Puts to the same name share their later hops.
     puts = sorted(traffic, key=lambda put: (put.object_name, put))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
-        batch = {put: traffic[put] for put in puts[start : start + _PUTS_AT_ONCE]}
+        batch = pick(traffic, puts[start : start + _PUTS_AT_ONCE])
         # The copy of the network has empty caches, so the previous batch's results can be freed.
         batch_paths = Paths(replace(paths.network), paths.rule_set)
         with queries_released(paths.network.snapshot.spark), releasing():
@@ -166,7 +166,6 @@ def _failing_rows(decisions: _Decisions) -> Iterator[Row]:
 
 
 def _illusion_rows(decisions: _Decisions, standbys: Standbys) -> Iterator[Row]:
-    """Yield a row for each put whose messages depend on one host although there are several."""
     for request, decision in decisions.items():
         if not decision.illusion:
             continue
@@ -183,7 +182,6 @@ def _illusion_rows(decisions: _Decisions, standbys: Standbys) -> Iterator[Row]:
 def _add_puts(
     decisions: _Decisions, paths: Paths, traffic: Mapping[Put, float], attributes: SetAttributes
 ) -> None:
-    """Follow some puts, and add their messages to the decision of each hop."""
     snapshot_id = paths.network.snapshot_id
     counts = _messages_by_hop(paths, traffic)
     # Earlier batches may already have a decision for some of the requests.
@@ -387,12 +385,10 @@ def _balanced_by_busiest_senders(decisions: _Decisions) -> dict[str, list[Reques
 
 
 def _as_stream(decision: _Decision) -> RequestStream:
-    """Return a put's routes with its messages, as a whole number of at least 1."""
     return RequestStream(decision.routes, max(round(decision.messages), 1))
 
 
 def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:
-    """Start a row of the report, with the request's fields in `names` and its message count."""
     return {name: getattr(request, name) for name in names} | {MESSAGES: round(messages, _DIGITS)}
 
 

@@ -95,7 +95,6 @@ def show(_context: Context, _options: LintOptions, result: LintResult) -> TextPa
 
 
 def _exit_code(_options: LintOptions, result: LintResult) -> int:
-    """Return 1 if a lint rule failed, else 0. Raise an error if one could not be evaluated."""
     from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 
     require_evaluated(result.report.results)

@@ -132,7 +132,6 @@ def read_lake_metrics(lake: Lake, settings: Settings | None = None) -> LakeMetri
 
 
 def _run_metrics(lake: Lake) -> list[LakeMetric]:
-    """Return the totals of all completed routing runs, and the gauges of the latest run."""
     # A restatement counts only if it had new messages, and takes no message for a second time.
     taken = F.when(F.col(RESTATES).isNull(), F.col("messages")).otherwise(F.col(NEW_MESSAGES))
     runs = lake.read_or_empty(RUNS.name).withColumn("messages", taken)

@@ -23,13 +23,9 @@ from clwl_spark.errors import InputError, UsageError
 from clwl_spark.lakehouse.backlogs.channels import DEFAULT_BATCHSZ
 from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.mq.vocabulary import (
-    DEFAULT_STATUS,
-    STATUS_TIERS,
-    TIER_OF_WAITING,
-    ChannelType,
-)
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING, ChannelType
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
@@ -46,25 +42,13 @@ from clwl_spark.snapshots.views import (
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.filesystem.locations import has_credentials
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import (
-    CHANNEL_EVENTS,
-    CHANNEL_STATUS,
-    OUTCOMES,
-    REALLOCATION_EVENTS,
-)
+from clwl_spark.tables import CHANNEL_EVENTS, CHANNEL_STATUS, OUTCOMES, REALLOCATION_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.timestamps import format_micros, from_epoch_micros
-from clwl_spark.tables.waiting import (
-    AT,
-    EVENT_NUMBER,
-    PROGRESS,
-    SINCE,
-    Progress,
-    WaitingBy,
-)
+from clwl_spark.tables.waiting import AT, EVENT_NUMBER, PROGRESS, SINCE, Progress, WaitingBy
 from clwl_spark.tools.reallocate.account import HELD_UNTIL, follows_waits, wait_periods
 
 UP: Final = 1
@@ -226,7 +210,6 @@ def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
 
 
 def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """List the queue managers' CLUSSDRs: one per CLUSRCVR they see, and those with a status."""
     observers = senders.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
     # VIEWER is the sending queue manager. It has a CLUSSDR to every other member of its clusters.
     visible = channels_in_view(describe_viewers(observers, topology), topology).where(
@@ -312,7 +295,7 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
     `table` is the name of one of the lake's tables, or the folder or URI of a Delta table.
     """
     rows = _read_event_table(lake, table).collect()
-    required = [column for column in CHANNEL_EVENTS.names if column not in _OPTIONAL_COLUMNS]
+    required = other_than(CHANNEL_EVENTS.names, *_OPTIONAL_COLUMNS)
     if any(row[column] is None for row in rows for column in required):
         raise UnknownEventError(
             f"the --events table '{table}' has null values in the required columns qmgr, channel, "

@@ -21,6 +21,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.runs.state import states_in
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
+from clwl_spark.mq.text.lists import among
 from clwl_spark.routing.state import parse_state
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -34,12 +35,7 @@ from clwl_spark.snapshots.views import VIEWER, read_topology
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.spark.materialize import Materialize
-from clwl_spark.tables import (
-    BALANCE_HISTORY,
-    OUTCOMES,
-    ROUTER_MEMORY,
-    SNAPSHOT_RESETS,
-)
+from clwl_spark.tables import BALANCE_HISTORY, OUTCOMES, ROUTER_MEMORY, SNAPSHOT_RESETS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.waiting import FACTOR
 from clwl_spark.tables.waiting import LAST as LAST_CHOICE
@@ -173,7 +169,7 @@ def _latest_per_run(
     groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
     latest = set()
     for group in groups:
-        in_order = [snapshot_id for snapshot_id in order if snapshot_id in group]
+        in_order = among(order, group)
         latest.update(in_order[-1:])
     return latest
 
@@ -239,7 +235,6 @@ def _unapplied_transitions(
 
 
 def _stored_verdicts(lake: Lake, transitions: Sequence[_Transition]) -> dict[_Transition, bool]:
-    """Read whether each transition resets the history, for those in `snapshot_resets`."""
     wanted = frame_from_rows(lake.spark, transitions, _TRANSITION_SCHEMA)
     keys = [c.QMGR, c.SNAPSHOT_ID, c.PREVIOUS_ID]
     stored = lake.read_or_empty(SNAPSHOT_RESETS.name).join(
@@ -251,7 +246,6 @@ def _stored_verdicts(lake: Lake, transitions: Sequence[_Transition]) -> dict[_Tr
 def _computed_verdicts(
     lake: Lake, transitions: Sequence[_Transition], materialize: Materialize
 ) -> dict[_Transition, bool]:
-    """Compare the two snapshots of each transition, to find whether it resets the history."""
     pairs = {(later, earlier) for _, later, earlier in transitions}
     snapshot_ids = set(chain.from_iterable(pairs))
     topology = read_topology(lake, sorted(snapshot_ids), materialize)
@@ -261,7 +255,6 @@ def _computed_verdicts(
 
 
 def _reset_verdicts(rows: DataFrame) -> dict[tuple[str, str, str], bool]:
-    """Collect whether the history is reset, by queue manager, snapshot and previous snapshot."""
     return {
         (qmgr, later, earlier): is_reset for qmgr, later, earlier, is_reset, *_ in rows.collect()
     }

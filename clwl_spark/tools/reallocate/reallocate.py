@@ -113,7 +113,6 @@ def _plan_reroutings(
 
 
 def _requests_needing_routes(messages: DataFrame) -> dict[Request, int]:
-    """Return the request_key of each put whose messages may be eligible for reallocation."""
     # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
     eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
     rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
@@ -294,7 +293,6 @@ def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) 
 
 
 def _delete_earlier_results(lake: Lake, qmgrs: set[str]) -> None:
-    """Delete what earlier runs, killed ones included, have stored for some queue managers."""
     events = lake.in_memory(REALLOCATION_EVENTS.name, c.QMGR, sorted(qmgrs), names=[EVENT_ID])
     event_ids = events[EVENT_ID].to_pylist()
     if not event_ids:

@@ -221,7 +221,6 @@ class Reallocator:
 
 
 def _possible_results(puts: Mapping[int, Rerouting]) -> list[Row]:
-    """List what can happen to a message: each reason to stay, and then each route of each put."""
     results: list[Row] = [
         {OUTCOME: Reallocation.NOT_ELIGIBLE.value, INELIGIBLE_REASON: reason}
         for reason in INELIGIBLE_REASONS
@@ -272,7 +271,6 @@ def _weighted_channels(
 def _totals_by_channel(
     chosen: NDArray[np.int64], routes: Mapping[int, _WeightedChannel]
 ) -> list[Row]:
-    """Sum a sequence of chosen route numbers into a row of `reallocation_choices` per channel."""
     # In reverse order, a route's first occurrence is its last choice.
     used, from_end, counts = np.unique(chosen[::-1], return_index=True, return_counts=True)
     last_choices = len(chosen) - from_end

@@ -24,9 +24,9 @@ from clwl_spark.routing.paths.findings import (
 )
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Fault, Put
-from clwl_spark.rows import Row, group_by, sum_by
+from clwl_spark.rows import Row, group_by, sum_by, without_keys
 from clwl_spark.snapshots.catalog import SnapshotCatalog
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import from_epoch_micros, optional_timestamp
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.report.endings import PutNames, RootCause, RoutedEndings, RoutedFlow
 from clwl_spark.tools.report.repairs import Standing, Status, check_repair
@@ -98,8 +98,8 @@ class ListedCause:
             "status_text": self.standing.why,
             "routed_messages": self.messages,
             "qmgrs": sorted({flow.cause.qmgr for flow in self.flows} or {self.finding.qmgr}),
-            "first_put": format_timestamp(min(times)) if times else None,
-            "last_put": format_timestamp(max(times)) if times else None,
+            "first_put": optional_timestamp(min(times, default=None)),
+            "last_put": optional_timestamp(max(times, default=None)),
             "snapshot_id": self.snapshot_id,
         }
 
@@ -222,7 +222,6 @@ def _unmet_findings(
 
 
 def _problems_by_cause(flows: Iterable[RoutedFlow]) -> dict[RootCause, list[RoutedFlow]]:
-    """Group by root cause the flows whose messages failed, are not read or have no known end."""
     problems = (flow for flow in flows if flow.is_problem)
     return group_by(problems, lambda flow: flow.cause)
 
@@ -258,7 +257,7 @@ def _standings(
     # Messages with an unknown end can prove neither a fault nor a repair.
     standings |= {cause: _END_UNKNOWN for cause in by_cause if cause.state == "unknown"}
 
-    undecided = {cause: flows for cause, flows in by_cause.items() if cause not in standings}
+    undecided = without_keys(by_cause, standings)
     retried = _retry_puts(undecided, present)
     endings = group_by((x for x, _ in routed.counts.endings), lambda ending: ending.stored_cause)
     for cause, flows in undecided.items():
@@ -344,10 +343,6 @@ def _as_sentences(texts: Iterable[str]) -> str:
 def _affected(
     flows: Sequence[RoutedFlow], totals: Mapping[PutNames, float]
 ) -> tuple[AffectedFlow, ...]:
-    """Return the puts of some flows, each with its affected messages and their share.
-
-    `totals` has the number of all messages of each put.
-    """
     sums = _messages_by_put(flows)
     affected = (
         AffectedFlow(*names, messages / totals[names], messages) for names, messages in sums.items()

@@ -170,14 +170,12 @@ class _Drawing:
         return transfer.to
 
     def _add_edge(self, edge: Row, share: float) -> None:
-        """Add a share to an edge. Equal edges are drawn once, with the sum of their shares."""
         drawn = self.edges.setdefault(tuple(edge.values()), edge | {"share": 0.0})
         # In a loop that no message leaves, the share is infinite. JSON has no such number.
         is_finite = drawn["share"] is not None and isfinite(share)
         drawn["share"] = drawn["share"] + share if is_finite else None
 
     def _node(self, put: Put) -> Row:
-        """Return the diagram's node for a put on a queue manager, creating it if it is new."""
         names = {"id": len(self.nodes), "qmgr": put.qmgr, "target": put.target}
         return self.nodes.setdefault(
             put,
@@ -251,7 +249,6 @@ def _eliminated_candidates(hop: Hop, algorithm: Algorithm) -> list[Row]:
 
 
 def _choice_label(hop: Hop) -> str:
-    """Return a diagram label for how a hop picks its route, such as "Local queue"; "" if none."""
     plan = hop.plan
     routes = [branch.route for branch in hop.branches if branch.route]
     # A put that fails makes no choice.
@@ -401,7 +398,6 @@ _Amounts = dict[tuple[str, ...], float]
 def _count_streams(
     streams: Sequence[Stream], columns: Sequence[_Column]
 ) -> tuple[_Amounts, _Amounts]:
-    """Add each stream to its three nodes, and return the amounts by link and by result."""
     senders, queues, hosts = columns
     links: _Amounts = defaultdict(float)
     totals: _Amounts = defaultdict(float)

@@ -129,7 +129,6 @@ class Inventory:
 
 
 def _best_view_of_each_object(table: Table, rows: Iterable[Row]) -> list[Row]:
-    """Return one row for each object, in the order of the table's keys."""
     keys = [key for key in table.keys if key not in (c.SNAPSHOT_ID, c.OBSERVER)]
     by_object = {}
     # The preferred row of each object is sorted last, so it replaces the others.

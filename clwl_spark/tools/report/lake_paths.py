@@ -79,7 +79,6 @@ def eventual_flow_hops(paths: Paths, flow: Flow) -> Sequence[FlowHop]:
 
 
 def _objects_used(paths: Paths, flow: Flow) -> Iterator[tuple[str, str]]:
-    """Yield (kind, name) of each queue, channel and qmgr that a put or its STREAMQ copies use."""
     copies = paths.flows(put for put, _ in paths.streams(flow))
     for own_flow in (flow, *copies.values()):
         for ending in own_flow.eventual:

@@ -69,7 +69,6 @@ def _waiting_at_start(lake: Lake) -> DataFrame | None:
 
 
 def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Row]:
-    """Count the rows of the view `waits` that were put before a period, for each outage."""
     by_outage = waits.where(F.col("first_put") < F.lit(period.since)).groupBy(
         "outage", "outage_start"
     )

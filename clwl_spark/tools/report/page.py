@@ -19,12 +19,7 @@ from shlex import quote
 from typing import Any, Final, TypeVar
 
 from clwl_spark.cli.screen.terminal import printable
-from clwl_spark.cli.screen.wording import (
-    display_name,
-    format_count,
-    format_share,
-    object_at_qmgr,
-)
+from clwl_spark.cli.screen.wording import display_name, format_count, format_share, object_at_qmgr
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.runs.run_record import own_opens_notes
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, EXIT, ORDER, PUT_ENABLED, RESUMED
@@ -273,7 +268,6 @@ def _explain_command(
     object_qmgr: str = "",
     snapshot_id: str = "",
 ) -> str:
-    """Return the `clwl explain` command for a finding's put; "" if a name is not printable."""
     names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
     if any(name and display_name(name, len(name)) != name for name in names):
         return ""
@@ -363,7 +357,6 @@ def _data_url(media_type: str, text: str) -> str:
 
 
 def _csp_hash(text: str) -> str:
-    """Return the Content-Security-Policy source that allows this inline script or style."""
     return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
 
 

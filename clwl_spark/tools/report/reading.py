@@ -112,7 +112,6 @@ def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Fai
 
 
 def _failed_puts(aggregate: OutcomeSums) -> tuple[FailedPuts, ...]:
-    """Return the largest groups of failed puts, by sender, target and reason code."""
     request = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
     main_snapshot = greatest_by(c.SNAPSHOT_ID, COUNT).alias(c.SNAPSHOT_ID)
     by_reason = aggregate.rows.groupBy(*request, c.REASON).agg(
@@ -211,7 +210,6 @@ def read_report(
 
 
 def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
-    """Return the report's data on what finally becomes of messages and publications, as a dict."""
     # This returns the path engine of a snapshot, by its name.
     paths_of = paths_by_snapshot(lake, rule_set)
     newest = latest_snapshot(lake)

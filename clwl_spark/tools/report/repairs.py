@@ -126,7 +126,6 @@ def _is_misnamed_by_application(failed: Sequence[RoutedFlow]) -> bool:
 
 
 def _on_stopped_messages(failed: Sequence[RoutedFlow]) -> list[str]:
-    """Return sentences on what a repair means for the messages that were already stopped."""
     return sorted(
         {_AFTERWARDS[flow.disposition] for flow in failed if flow.disposition in _AFTERWARDS}
     )

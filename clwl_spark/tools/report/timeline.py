@@ -44,7 +44,6 @@ def timeline_json(
 
 
 def _result_of(bar: Bar) -> str:
-    """Return the timeline's category for a bar's messages, such as "arrived" or "unread"."""
     # The state `warn` covers both messages that arrive but are not read, and publications without a
     # subscriber.
     warning_result = "unread" if bar.progress.startswith("arrived") else "no_subscriber"

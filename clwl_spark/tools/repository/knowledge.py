@@ -264,10 +264,6 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
 
 
 def _same_definition(one: CacheRecord, other: CacheRecord) -> bool:
-    """Return whether two cluster repository records have the same version and attributes.
-
-    The version is not enough, because a restore from backup reuses version numbers.
-    """
     return (one.version, dict(one.attributes)) == (other.version, dict(other.attributes))
 
 

@@ -472,7 +472,6 @@ def make_scenario(document: dict[str, Any], where: str) -> Scenario:
 
 
 def _parse_time(text: str) -> datetime | timedelta:
-    """Parse a duration or a timestamp. Errors are ValueErrors, as pydantic requires."""
     try:
         # A duration ends in its unit, as in `36h`. A timestamp can end in Z, but then it contains a
         # T.

@@ -48,7 +48,6 @@ def render_repository_view(view: RepositoryView) -> RenderableType:
 
 
 def _basis_text(view: RepositoryView) -> str:
-    """Name the snapshot, and whose views show the objects of other queue managers."""
     # A row's observer is the queue manager whose view it came from, or `*` for the full
     # repositories.
     observers = {row["observer"] for row in view.known if row["qmgr"] != view.qmgr}
@@ -184,5 +183,4 @@ def _simulated_stale_row(row: Row) -> tuple[str, ...]:
 
 
 def _duration_text(seconds: int) -> str:
-    """Format seconds as a duration, such as "0:05:00" or "2 days"."""
     return str(timedelta(seconds=seconds)).removesuffix(", 0:00:00")

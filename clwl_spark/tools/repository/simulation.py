@@ -78,7 +78,6 @@ def _deliver(cluster: Cluster) -> None:
 
 
 def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
-    """Return whether no channel can run between two queue managers, given by QMID."""
     pair = frozenset((one, other))
     # A pair in `cut` was disconnected by an event. One in `strangers` was connected again, but
     # neither has the other's current CONNAME.
@@ -100,7 +99,6 @@ def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> Non
 
 
 def _subscribe(cluster: Cluster, node: Node, interest: Interest) -> None:
-    """Subscribe to an object at the queue manager's two full repositories, and schedule renewal."""
     node.subscriptions[interest] = cluster.now
     set_timer(cluster, node, interest, cluster.now + cluster.periods.resubscribe)
     for full in chosen_repositories(cluster, node):
@@ -271,7 +269,6 @@ def _recipients(
 
 
 def _current_members(cluster: Cluster, full: Node) -> list[str]:
-    """Return the QMIDs that have published to a full repository within the expiry period."""
     oldest = cluster.now - cluster.periods.expiry
     return [qmid for qmid, at in full.members.items() if at > oldest]
 
@@ -302,7 +299,6 @@ def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> No
 
 
 def _subscribes_to_objects_of(node: Node, owner: CacheRecord) -> bool:
-    """Return whether a partial repository subscribes to a cached queue or topic of this owner."""
     keys = (
         key
         for key in node.cache
@@ -312,7 +308,6 @@ def _subscribes_to_objects_of(node: Node, owner: CacheRecord) -> bool:
 
 
 def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool:
-    """Return whether a published record shows that its queue manager joined or refreshed."""
     if record.key.kind is not RecordKind.QMGR or record.deleted:
         return False
     # `cached` is the record that the repository had before. A new member sends version 1.
@@ -423,7 +418,6 @@ def _renew_publication(cluster: Cluster, node: Node, key: ObjectKey) -> None:
 
 
 def _publish(cluster: Cluster, node: Node, record: CacheRecord) -> None:
-    """Timestamp a cluster object, send it to the full repositories, and schedule its renewal."""
     if not record.deleted:
         stamped = replace(record, published=cluster.now, incarnation=node.incarnation)
         node.own[record.key] = stamped
@@ -643,7 +637,6 @@ def _leave_cluster(cluster: Cluster, event: Event) -> None:
 
 
 def _lose_qmgr(cluster: Cluster, event: Event) -> None:
-    """Delete a queue manager without notifying the cluster."""
     cluster.node(str(event.qmgr)).ended = cluster.now
 
 
@@ -654,7 +647,6 @@ def _recreate_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _stop_qmgr(cluster: Cluster, event: Event) -> None:
-    """Stop a simulated queue manager; repository messages for it wait until it starts."""
     _running_node(cluster, event).up = False
 
 

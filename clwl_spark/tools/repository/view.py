@@ -21,6 +21,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import column_default
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.rows import Row, without_keys, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -136,7 +137,6 @@ def _attribute_map(kind: RecordKind) -> Column:
 
 
 def _ordered_attributes(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
-    """Drop null attributes and restore their display order, which a collected map has lost."""
     return without_nulls({x: attributes.get(x) for x in _DISPLAYED_ATTRIBUTES[RecordKind(kind)]})
 
 
@@ -165,7 +165,6 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
 def _read_view_rows(
     lake: TableSource, table: str, snapshots: Sequence[str], observer: str
 ) -> DataFrame:
-    """Read a table's MQ objects as their owners define them and as qmgr `observer` sees them."""
     rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
     return rows.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, observer))
 
@@ -183,7 +182,6 @@ def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
 
 
 def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
-    """Return the object kinds for which a snapshot has a qmgr's unfiltered DISPLAY output."""
     rows = lake.read_or_empty(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id])
     complete = rows.where((F.col(c.OBSERVER) == qmgr) & F.col(c.WHOLE)).select(c.TABLE).collect()
     tables = {row[c.TABLE] for row in complete}
@@ -412,7 +410,6 @@ def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collect
 
 
 def _snapshot_times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
-    """Return each snapshot's ID and start time (`_when`) as a broadcast DataFrame."""
     schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
     return broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
 
@@ -519,7 +516,7 @@ def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFram
     Grain: one row per (object, snapshot that defines any object of its kind and owner).
     """
     defined = rows.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER)
-    snapshot = [column for column in (c.SNAPSHOT_ID, _WHEN) if column in rows.columns]
+    snapshot = among((c.SNAPSHOT_ID, _WHEN), rows.columns)
     owners = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
     definitions = defined.select(c.SNAPSHOT_ID, *_OBJECT_KEY, F.col(ATTRIBUTES).alias("defined"))
     return (
@@ -586,7 +583,6 @@ def _refresh_costs(
 
 
 def _if_kind(kind: RecordKind, column: str) -> Column:
-    """Return a column's value for cluster objects of one kind (qmgr, queue or topic), else null."""
     return F.when(F.col(c.KIND) == kind.value, F.col(column))
 
 

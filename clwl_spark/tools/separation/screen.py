@@ -79,7 +79,6 @@ def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> List
 
 
 def _xmitq_text(line: dict[str, Any]) -> str:
-    """Return a channel's transmission queue, and the one after its next start if that differs."""
     if line[NEXT_XMITQ] == line[c.XMITQ]:
         return str(line[c.XMITQ])
     return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"

@@ -270,7 +270,6 @@ def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
 
 
 def _as_requests(rows: DataFrame) -> DataFrame:
-    """Convert (snapshot_id, viewer, name) rows to puts on qmgr `viewer` to queue `name`."""
     request = rows.select(
         c.SNAPSHOT_ID,
         F.col(VIEWER).alias(c.QMGR),
@@ -482,7 +481,6 @@ def _expand_kinds(possible: PossibleRoutes, units: DataFrame) -> DataFrame:
 
 
 def _first_names(name: Column) -> Column:
-    """Aggregate names to the first `_MAX_NAMES` distinct ones, sorted."""
     return F.slice(F.array_sort(F.collect_set(name)), 1, _MAX_NAMES)
 
 
@@ -748,7 +746,6 @@ def analyse_separation(
 
 
 def _selected_qmgrs(topology: TopologyFrames, qmgr: str) -> DataFrame:
-    """Return (snapshot_id, viewer) for one defined queue manager, or for all if `qmgr` is blank."""
     defined = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
     return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined
 

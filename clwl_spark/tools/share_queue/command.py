@@ -256,7 +256,6 @@ def _change_members(
 
 
 def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
-    """Return the simulation settings of each queue-sharing group member; reject non-members."""
     from clwl_spark.tools.share_queue.group import SharingGroupError
 
     by_name = {str(member.get("name")): member for member in entries[_MEMBERS]}

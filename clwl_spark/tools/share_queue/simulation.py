@@ -262,7 +262,6 @@ def _finish_message(group: GroupArrays, state: RunState, getter: int) -> int:
 
 @compiled
 def _take_next(group: GroupArrays, state: RunState, qmgr: int, now: float) -> None:
-    """Give the oldest message on the shared queue to a waiting getter of this queue manager."""
     state.totals[WAITED] += now - state.put_time[state.line[_TAKEN]]
     state.line[_TAKEN] += 1
     _occupy_getter(group, state, qmgr, now)

@@ -87,7 +87,6 @@ def _simulate_mix(
 
 
 def _makes_one_choice(plan: PutPlan) -> bool:
-    """Return whether a put is balanced over remote routes once, unlike a multi-copy publication."""
     return any(not row[c.IS_LOCAL] for row in plan.routes) and plan.plan["choices"] == 1
 
 

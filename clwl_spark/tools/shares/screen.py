@@ -78,10 +78,7 @@ def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
 
 
 def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
-    """Return table cells for a route's channel, weight and share of an object's messages.
-
-    With `several` objects, a last cell has the share if only this object were used.
-    """
+    """Return table cells for a route's channel, weight and share of an object's messages."""
     cells = (
         name,
         route[c.DEST_QMGR],

@@ -71,7 +71,6 @@ def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
 
 
 def _with_zos_code(code: str) -> str:
-    """Return a message number followed by its z/OS equivalent, such as "AMQ9465 (CSQX465I)"."""
     return f"{code} (CSQX{code.removeprefix('AMQ9')}I)"
 
 

@@ -370,7 +370,6 @@ def _subscribed_strings(
 
 
 def _pattern_columns() -> dict[str, Column]:
-    """Return expressions for a subscription's topic string and wildcard schema, with defaults."""
     default = F.lit(WildcardSchema.TOPIC.value)
     return {PATTERN: F.coalesce(c.TOPICSTR, F.lit("")), c.WSCHEMA: F.coalesce(c.WSCHEMA, default)}
 
@@ -559,7 +558,6 @@ def _collect_costs(costs: DataFrame, qmgr: str) -> list[Row]:
 
 
 def _only_topic_rows(rows: Sequence[Row], selected: frozenset[_TopicName]) -> list[Row]:
-    """Keep the collected rows of the selected topics, or all rows if none are selected."""
     return [row for row in rows if not selected or _topic_name(row) in selected]
 
 

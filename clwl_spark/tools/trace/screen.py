@@ -14,7 +14,12 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
-from clwl_spark.cli.screen.verdicts import dispositions_table, problem_lines, verdict_lines
+from clwl_spark.cli.screen.verdicts import (
+    dispositions_table,
+    problem_lines,
+    verdict_lines,
+    warning_lines,
+)
 from clwl_spark.cli.screen.wording import counted_or_no, on_qmgr
 from clwl_spark.mq.vocabulary import End, ObjectType, PlanKind, Via, reason_text
 from clwl_spark.routing.paths.model import Hop, RouteEnd
@@ -69,13 +74,11 @@ def _ends_text(trace: Trace) -> str:
 
 
 def _is_published(trace: Trace) -> bool:
-    """Return whether the put is a publication, or becomes one on its path."""
     is_topic = trace.request.place.object_type == ObjectType.TOPIC
     return is_topic or any(ending.end == End.TOPIC for ending in trace.ends)
 
 
 def _is_remote_copy(ending: RouteEnd, hop: Hop) -> bool:
-    """Return whether a hop sends this copy of a publication to another queue manager."""
     return ending.end is End.TOPIC and ending.qmgr != hop.place.qmgr
 
 
@@ -99,7 +102,7 @@ def _render_path(trace: Trace) -> RenderableType:
         parts.append(Padding(_subscriptions_table(trace), (1, 0, 0, 0)))
     remarks = [Text(line) for line in trace_cause_lines(trace)]
     remarks += [Text(note, style="dim") for note in trace.findings.notes]
-    remarks += [Text(f"warning: {warning}", style="yellow") for warning in trace.findings.warnings]
+    remarks += warning_lines(trace.findings.warnings)
     if remarks:
         parts += [Text(), *remarks]
     return Group(*parts)
@@ -140,7 +143,6 @@ def _hops_table(trace: Trace) -> Listing:
 
 
 def _request_text(hop: Hop) -> str:
-    """Return a label for a traced hop's target, such as "ORDERS on QM2 (via cluster)"."""
     # At a topic host, a publication's object queue manager is the one that sent it.
     word = "from" if hop.place.object_type == ObjectType.TOPIC else "on"
     on = f" {word} {hop.place.object_qmgr}" if hop.place.object_qmgr else ""
@@ -164,7 +166,6 @@ def _hop_rows(hop: Hop) -> list[tuple[str, str, str]]:
 
 
 def _channels_to(hop: Hop, qmgr: str) -> str:
-    """Return the channels that carry a hop's messages to a queue manager, joined by commas."""
     routes = [route for route in hop.routes if route[c.DEST_QMGR] == qmgr and not route[c.IS_LOCAL]]
     return ", ".join(dict.fromkeys(route[c.CHANNEL] for route in routes if route[EXPECTED_SHARE]))
 

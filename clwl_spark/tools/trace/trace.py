@@ -244,7 +244,6 @@ class Trace:
         }
 
     def _final_queues_json(self) -> list[Row]:
-        """Return the queues and topics where messages end, the largest share first."""
         shares = Counter[tuple[str, str]]()
         for ending, share in self.ends.items():
             if ending.end in (End.QUEUE, End.TOPIC):

@@ -227,7 +227,6 @@ def run(context: Context, options: WhatIfOptions) -> WhatIf:
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
-    """Yield terminal text on whether a simulated change is harmful, with the message counts."""
     from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
     from clwl_spark.tools.what_if.screen import what_if_parts
 
@@ -295,7 +294,6 @@ def _sweep_inputs(
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:
-    """Yield terminal text on whether simulated outages stop messages, listing the worst ones."""
     from clwl_spark.tools.what_if.screen import sweep_parts
 
     yield from sweep_parts(result, options.limit)

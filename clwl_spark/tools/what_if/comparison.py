@@ -201,7 +201,6 @@ def _puts_waiting_for_sender(flows: Sequence[FlowChange]) -> set[tuple[object, .
 
 
 def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
-    """Return message counts with `waits` set for puts whose non-cluster sender channel is down."""
     waiting = _puts_waiting_for_sender(flows)
     if not waiting:
         return ends
@@ -215,20 +214,17 @@ def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
 
 
 def _side_totals(ends: pa.Table) -> tuple[float, float]:
-    """Return the total number of messages before and after the change."""
     before, after = (round(pc.sum(ends[side], min_count=0).as_py(), _DIGITS) for side in _SIDES)
     return before, after
 
 
 def _sum_by(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES) -> pa.Table:
-    """Group a table by `keys`, and return the rounded sums of `counts`."""
     sums = ends.group_by(list(keys)).aggregate([(column, "sum") for column in counts])
     rounded = {column: pc.round(sums[f"{column}_sum"], _DIGITS) for column in counts}
     return pa.table({column: sums[column] for column in keys} | rounded)
 
 
 def _largest_changes(ends: pa.Table, keys: Sequence[str]) -> list[Row]:
-    """Sum the before and after message counts by `keys`, and list the largest differences first."""
     sums = _sum_by(ends, keys)
     differences = pc.abs(pc.subtract(sums[AFTER], sums[BEFORE]))
     return _largest_first(sums, pc.round(differences, _DIGITS), keys)
@@ -296,7 +292,6 @@ def _unread_counts(ends: pa.Table, networks: Sequence[Network]) -> pa.Table:
 def _queues_without_reader(
     network: Network, queues: Sequence[tuple[str, str]]
 ) -> set[tuple[str, str]]:
-    """Return those (qmgr, queue) pairs that no application has open for input."""
     # Only a queue manager with some queue that shows IPPROCS(0) can have such a queue.
     idle = network.snapshot.names("queue_status", c.QMGR, lambda col: col(c.IPPROCS) == 0)
     suspects = [(qmgr, queue) for qmgr, queue in queues if qmgr in idle]

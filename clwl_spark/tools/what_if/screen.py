@@ -16,7 +16,7 @@ from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.commands import script
-from clwl_spark.mq.text.lists import and_more, join_names
+from clwl_spark.mq.text.lists import and_more, join_names, other_than
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.paths.compare import EndingImpact, FlowComparison
@@ -81,7 +81,6 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 
 
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Yield terminal text on whether a simulated change harms delivery, and for which puts."""
     flows = answer.flows
     verdict = answer.assessment.summary
     findings = _findings_beyond_harm(answer)
@@ -118,10 +117,9 @@ def _findings_beyond_harm(answer: WhatIf) -> list[Finding]:
 
 
 def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
-    """Yield what was and was not simulated, on which snapshot and with which puts."""
     summaries = {finding.summary for finding in answer.findings}
     # An item that is also a finding is printed with the findings.
-    not_simulated = [text for text in answer.not_simulated if text not in summaries]
+    not_simulated = other_than(answer.not_simulated, *summaries)
     if not_simulated:
         yield f"Not simulated: {'; '.join(not_simulated)}."
     yield f"What if: {'; '.join(answer.said)}"
@@ -134,10 +132,7 @@ def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
 
 
 def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
-    """Yield text lines on how to confirm or fix a problem that a simulated change causes.
-
-    A note comes first if the problem affects none of the recorded messages.
-    """
+    """Yield text lines on how to confirm or fix a problem that a simulated change causes."""
     if finding.flows and not finding.messages and answer.has_traffic:
         yield "  (no such messages are recorded)"
     if finding.confirm or finding.fix:
@@ -145,7 +140,6 @@ def _finding_details(answer: WhatIf, finding: Finding) -> Iterator[str]:
 
 
 def _disposition_changes(flows: FlowComparison) -> Iterator[RenderableType]:
-    """Yield a terminal table of messages by fate before and after a change, if they differ."""
     rows = [
         _TableLine((disposition.replace("_", " ").lower(),), *counts)
         for disposition, counts in flows.totals().items()
@@ -182,7 +176,6 @@ def _impact_lines(
 
 
 def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator[str]:
-    """Yield a line on how many delivery problems predate a simulated change, and the largest."""
     if not problems:
         return
 
@@ -197,7 +190,6 @@ def _earlier_problems_note(problems: Sequence[tuple[Ending, float]]) -> Iterator
 
 
 def _route_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
-    """Yield terminal tables of how a simulated change alters the routes at every hop."""
     moves = answer.moves
     moved = f"{_count_text(moves.moved)} of {_count_text(moves.before)} puts"
     share = moves.moved / (moves.before or 1)
@@ -327,7 +319,6 @@ def _messages_text(count: float) -> str:
 
 
 def _change_text(counts: tuple[float, float]) -> str:
-    """Format two counts as "before -> after"."""
     before, after = counts
     return f"{_count_text(before)} -> {_count_text(after)}"
 
@@ -350,7 +341,6 @@ _HEADINGS: Final = {
 
 
 def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) -> list[_TableLine]:
-    """Convert dicts of message counts before and after a change to rows labelled by `keys`."""
     return [
         _TableLine(tuple(str(row[key] or _NONE) for key in keys), row[BEFORE], row[AFTER])
         for row in found
@@ -358,7 +348,6 @@ def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) ->
 
 
 def _column_totals(rows: Iterable[_TableLine]) -> _Totals:
-    """Sum the messages before a change, and those after it, over some table rows."""
     before = 0.0
     after = 0.0
     for row in rows:

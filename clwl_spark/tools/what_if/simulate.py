@@ -1,9 +1,4 @@
-"""Apply a proposed change to a lake's snapshot, and compare the flows before and after it.
-
-`Sides` has the snapshot before and after the change, and an `Effect` has the paths under both. A
-`ScriptRun` has the MQSC commands that were run. A possible put is one that the definitions allow,
-whether or not any message makes it.
-"""
+"""Apply a proposed change to a lake's snapshot, and compare the flows before and after it."""
 
 import time
 from collections import defaultdict

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.text.lists import and_more
+from clwl_spark.mq.text.lists import and_more, other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.changes.outages import (
     Components,
@@ -67,9 +67,7 @@ _IN_PLAY: Final = (None, 13, 14)
 
 One that lost later may have kept another channel to its queue manager out by its NETPRTY.
 """
-_candidate: Final = itemgetter(
-    *(column for column in ROUTE_CANDIDATES.names if column != c.PLAN_ID)
-)
+_candidate: Final = itemgetter(*other_than(ROUTE_CANDIDATES.names, c.PLAN_ID))
 
 
 @dataclass(slots=True)
@@ -212,7 +210,6 @@ class FirstHopCosts:
         return list(groups.values())
 
     def _add_baseline(self, group: _RequestGroup) -> None:
-        """Add a group of puts to the message counts without any outage."""
         choices = _shares_by_choice(group.hops).values()
         messages = sum(group.messages.values())
         self.copies += messages * group.plan.plan["choices"]
@@ -323,7 +320,6 @@ def _shares_by_choice(hops: Mapping[FirstHop, float]) -> dict[int, _ChoiceShares
 
 
 def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
-    """Return whether all of a put's messages and their copies wait on a transmission queue."""
     return min((choice.waiting for choice in choices), default=0.0) > 1 - _TOLERANCE
 
 
@@ -522,7 +518,6 @@ class SweepResult:
         return self.assertions.applied_to(assessment) if self.assertions else assessment
 
     def _assess_failures(self) -> Assessment:
-        """The verdict on whether there are single points of failure, or overloaded hosts."""
         names = [case.name for case in self.cases if case.flows_harmed]
         overload = self.grid.overload_text if self.grid else ""
         if names:
@@ -630,15 +625,15 @@ class _Sweep:
             # The possible puts are many, and no grid needs their plans afterwards.
             paths = Paths(self._network, paths.rule_set)
         flows = paths.flows(puts)
-        for put, flow in flows.items():
-            self._old_problems.add(put, flow.problems, self._workload.messages[put])
-            self._assumed |= dict.fromkeys(flow.assumed, flow)
-        self._first.add(paths, self._take_new_requests(flows))
         loads = {}
-        for put in flows:
+        for put, flow in flows.items():
+            messages = self._workload.messages[put]
+            self._old_problems.add(put, flow.problems, messages)
+            self._assumed |= dict.fromkeys(flow.assumed, flow)
             # Synthetic puts that name only a queue manager add no load.
             adds_load = put.request(self._network.snapshot_id) in self._workload.requests
-            loads[put] = self._workload.messages[put] if adds_load else 0.0
+            loads[put] = messages if adds_load else 0.0
+        self._first.add(paths, self._take_new_requests(flows))
         self._add_changed_flows(paths, flows, loads)
         self._add_stopped_senders(flows)
 
@@ -724,7 +719,6 @@ class _Sweep:
 
 
 def _worst_first(case: SweepCase) -> tuple[Any, ...]:
-    """Return a sort key that ranks outages by their harmed messages, overloads and other costs."""
     # The values in `cost` are already negated, so that the largest sorts first.
     waiting, not_put, *_ = case.survival.cost
     overload = case.overloads[0].utilization if case.overloads else 0.0

@@ -167,7 +167,6 @@ def _unless_contradicted(hop: Row, endings: Sequence[Ending]) -> Row:
 
 
 def _stopped(hop: Row, ending: Ending) -> Row:
-    """Return the hop on which a message has an ending."""
     state = _state_at(ending)
     is_confirmed = hop["state"] == state and hop[c.REASON] == ending.reason
     has_gone_on = hop["state"] in _SENT and state in (MessageState.UNKNOWN, MessageState.ARRIVED)

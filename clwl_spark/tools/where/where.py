@@ -403,10 +403,6 @@ def _route_count_text(hop: MessageHop) -> str:
 
 
 def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
-    """Say when the message was reallocated, and where it was originally routed.
-
-    `move` has its original route, and `row` its current one.
-    """
     at = format_micros(move.at)
     if (move.qmgr, move.channel) == (row[c.DEST_QMGR], row[c.CHANNEL]):
         return f"reallocated at {at} to the same route"
@@ -461,7 +457,6 @@ def _explain_backlog(hop: MessageHop) -> str:
 
 
 def _explain_by_count(hop: MessageHop, unsent: int) -> str:
-    """Compare the message's place among its channel's messages with the number left to send."""
     if hop.waits.by == WaitingBy.BACKLOG:
         backlog = f"the last {counted(unsent, 'message is', 'messages are')} waiting"
     else:
@@ -473,7 +468,6 @@ def _explain_by_count(hop: MessageHop, unsent: int) -> str:
 
 
 def _explain_by_time(hop: MessageHop, put_from: int) -> str:
-    """Compare the message's put time with the time from which its channel's messages wait."""
     since = format_micros(put_from)
     if hop.waits.by == WaitingBy.SINCE:
         backlog = f"messages put since {since} are waiting"
@@ -695,7 +689,6 @@ def _follow_hops(
 
 
 def _value_of(lake: Lake, table: Table, column: str, put: Row) -> Any:  # noqa: ANN401
-    """Return one column's value in a table's row for the message `put`; None if there is no row."""
     time = to_epoch_micros(put[c.PUT_TIME].astimezone(UTC))
     rows = lake.read_times(table.name, TimeRanges.of([(time, time + 1)]))
     return rows.where(_is_row_of(put)).agg(F.max(column)).collect()[0][0]
@@ -858,12 +851,10 @@ class _HopLocator:
         return plans, candidates
 
     def _later_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        """Recompute the route plan and candidate destinations of a message's later hop."""
         (replanned,) = replan_hops(self.lake, [row], self.rules)
         return ([replanned.plan], list(replanned.candidates)) if replanned else ([], [])
 
     def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
-        """Add to a message's hop why its put failed, and warnings about the objects it uses."""
         row = hop.row
         hop = replace(
             hop,

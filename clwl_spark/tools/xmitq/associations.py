@@ -229,7 +229,6 @@ def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> 
 
 
 def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKey, int]:
-    """Return the number of unsent messages of each CLUSSDR whose status reports one."""
     rows = lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
         (F.col(c.QMGR) == qmgr) & (F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
     )

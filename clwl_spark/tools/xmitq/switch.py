@@ -165,7 +165,6 @@ def _interruption_arrays(request: SwitchRequest) -> Interruptions:
 
 
 def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple[pa.Table, Row]:
-    """Simulate a switch, and return its rows of `switched_messages` and its totals."""
     arrived = messages[ARRIVED_AT].to_numpy()
     # If the channel stopped earlier, find when reallocation takes each message that it moves away.
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
@@ -331,7 +330,6 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
 
 
 def _stop_event(request: SwitchRequest) -> ChannelEvent:
-    """Return the channel stop that determines which messages wait when an xmitq switch begins."""
     return ChannelEvent(
         request.qmgr,
         request.association.channel,

@@ -19,7 +19,7 @@ from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateRe
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_volume import PutVolume
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import MissingSnapshotError
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES
@@ -117,7 +117,7 @@ class AssertionGates:
                 rows[assertion] += [_not_evaluated(expiry)] if expiry else []
             except NotEvaluatedError as error:
                 rows[assertion] = [_not_evaluated(str(error))]
-        return _as_gates({assertion: rows[assertion] for assertion in assertions}, started)
+        return _as_gates(pick(rows, assertions), started)
 
     def _is_judged(self, bad: BadHour) -> bool:
         """Return whether an hour is this job's. A job that corrects an old day has gaps."""

@@ -306,8 +306,7 @@ class HourlyCheck:
                     and (group.queue == target.queue or not target.is_final)
                     and not self._is_takeover(group, target)
                 ]
-                skew = self._skew(covered, target, required) if covered else None
-                if skew:
+                if covered and (skew := self._skew(covered, target, required)):
                     yield skew
 
     def _is_takeover(self, group: _Group, target: Target) -> bool:
@@ -425,7 +424,6 @@ class HourlyCheck:
 
     @cached_property
     def _groups(self) -> dict[str, dict[datetime, list[_Group]]]:
-        """The messages for the queues of the shares and standbys, by each of their names."""
         patterns = [fact.queue for fact in self._facts if isinstance(fact, StandbyFact)]
         patterns += [fact.request.object_name for fact in self._facts if fact.kind == "share"]
         is_named = _matches_any("object_name", patterns) | _matches_any("dest_object", patterns)

@@ -39,6 +39,7 @@ from clwl_spark.tools.assertions.evaluate import (
     precise_percent,
     required_value,
     result_of_cases,
+    worst_first,
 )
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.assertions.intent_checks.flows import (
@@ -195,10 +196,7 @@ class _TrafficCheck:
         if not outcomes:
             why = "no queue manager that is up can put to it"
             return AssertionResult(assertion, AssertionVerdict.ERROR, error=why)
-        worst_of_each = [
-            min(of_case, key=lambda outcome: (outcome.holds, -outcome.violation))
-            for of_case in outcomes.values()
-        ]
+        worst_of_each = [min(of_case, key=worst_first) for of_case in outcomes.values()]
         return result_of_cases(assertion, worst_of_each)
 
     def _shares(
@@ -262,7 +260,6 @@ class _TrafficCheck:
     def _loads(
         self, statement: Statement, fact: LoadFact, cases: Sequence[CaseClauses]
     ) -> Iterator[_Measured]:
-        """Measure the busiest hour of each matching host or channel in each case."""
         self._targets.check_load(fact)
         traffic = self._traffic
         if traffic is None:
@@ -384,7 +381,6 @@ def _possible_shares(
 def _shifts(
     paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
 ) -> Iterator[_Shift]:
-    """Yield a shift for each hop of each put at which the weights alone do not decide."""
     stakes: list[tuple[Put, Stake]] = []
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.

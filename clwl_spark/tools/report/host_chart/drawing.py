@@ -74,7 +74,6 @@ def _label_lines(text: str, width: float, lines: int) -> list[str]:
 
 
 def _percent(share: float) -> str:
-    """Format a share in whole percent, without rounding it to 0% or to 100%."""
     rounded = round(100 * share)
     if rounded in (0, 100) and 0 < share < 1:
         return "<1%" if rounded == 0 else ">99%"
@@ -171,7 +170,6 @@ class _Chart:
         return document(parts, _WIDTH, self.top + 4, label)
 
     def _place(self, at: datetime) -> float:
-        """Return the horizontal position of a time, kept within the ends of the axis."""
         history = self.history
         fraction = (at - history.start) / (history.end - history.start)
         return _LEFT + (_RIGHT - _LEFT) * min(1.0, max(0.0, fraction))
@@ -334,7 +332,6 @@ class _Chart:
 
 
 def _amounts(results: Mapping[str, float]) -> list[str]:
-    """Return a phrase such as "3 failed" for each result that has messages."""
     return [f"{format_amount(count)} {_WORDS[x]}" for x, count in without_empty(results).items()]
 
 
@@ -413,7 +410,6 @@ def _names_or_count(qmgrs: set[str]) -> str:
 
 
 def _number(number: int, centre: float, middle: float) -> Element:
-    """Draw a change's number in a circle, whose centre is at `centre` and `middle`."""
     ring = element(
         "circle", cx=centre, cy=middle, r=_MARK_RADIUS - 0.5, fill="none", stroke="currentColor"
     )

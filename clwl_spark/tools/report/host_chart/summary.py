@@ -304,7 +304,6 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
 
 
 def _episode_key(row: HostShare) -> tuple[object, ...]:
-    """Return a key that is equal for rows that give one host the same share for the same reason."""
     # Compare only the first clause, because later ones can cite one queue manager's own counts.
     first_clause, _, _ = row.reason.partition(";")
     return row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row)

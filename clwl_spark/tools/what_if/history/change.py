@@ -115,7 +115,6 @@ def _edited_tables(original: Snapshot, changed: Snapshot, run: ScriptRun) -> dic
 
 
 def _require_accepted(stage: Stage, run: ScriptRun) -> None:
-    """Raise NothingHitError if a command of the change was rejected or could not be read."""
     # A cause identifies a command. A concern about a command that did run is not a misfit.
     accepted = {statement.cause for statement in run.statements}
     for concern in run.concerns:
@@ -184,7 +183,6 @@ def _with_backlogs_kept(previous: Stage, stage: Stage) -> Stage:
 
 
 def _down_channels(stage: Stage) -> list[StatusChange]:
-    """Return the status rows of a stage's channels that make messages wait."""
     return [
         StatusChange(table, row, is_removed=False)
         for table in STATUS_TABLES
@@ -193,7 +191,6 @@ def _down_channels(stage: Stage) -> list[StatusChange]:
 
 
 def _with_statuses(stage: Stage, statuses: Sequence[StatusChange]) -> Stage:
-    """Return a stage in which some rows replace the status of the same channels."""
     for table, of_table in group_by(statuses, attrgetter("table")).items():
         stage = stage.with_tables({table: with_changes(stage.tables[table], of_table, stage.name)})
     return stage

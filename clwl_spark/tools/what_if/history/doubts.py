@@ -82,7 +82,6 @@ def _additional_harm(counts: DispositionCounts, baseline: DispositionCounts) -> 
 
 
 def _rejected_puts(context: Context, before: Side) -> Iterator[Doubt]:
-    """Yield a doubt if some of the period's puts, other than duplicates, have no result."""
     missing = context.lake.count(MESSAGES.name) - before.puts()
     if missing > 0:
         missing -= rejected_duplicates(context.lake).count()
@@ -111,7 +110,6 @@ def _unexplained_harm(inquiry: Inquiry, simulated: DispositionCounts) -> Iterato
 
 
 def _other_exits(context: Context) -> Iterator[Doubt]:
-    """Yield a doubt for each exit that the lake was routed with but the replay lacks."""
     run = newest_run(context.lake)
     for column, setting in (("exit_function", "exit"), ("message_exit", "message_exit")):
         if run and run.get(column) and not getattr(context.settings, setting):
@@ -120,7 +118,6 @@ def _other_exits(context: Context) -> Iterator[Doubt]:
 
 
 def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
-    """Yield a doubt if the change stops messages that were put before the period."""
     earlier = after.dispositions(EARLIER)
     harmed = _additional_harm(earlier, before.dispositions(EARLIER)) if earlier.problems else 0
     if harmed > 0:
@@ -133,7 +130,6 @@ def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
 
 
 def _possible_overflows(side: Side) -> Iterator[Doubt]:
-    """Yield a doubt for each queue that would have filled if an unproven outage lasted."""
     for (qmgr, xmitq), stays in side.stays.items():
         # Such messages would have been refused if the outage lasted until they arrived.
         excess = [stay for stay in stays if stay.is_over_limit]
@@ -144,7 +140,6 @@ def _possible_overflows(side: Side) -> Iterator[Doubt]:
 
 
 def _undated_stops(side: Side) -> Iterator[Doubt]:
-    """Yield a doubt for each channel that has a captured backlog, but no stop event."""
     for link, time in side.undated_outages:
         channel = link.channel or link.xmitq
         captured = from_epoch_micros(time)

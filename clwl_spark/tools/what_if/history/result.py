@@ -103,7 +103,6 @@ class ReplayedHistory:
         return assess(replace(counted, verdict=verdict, summary=summary), self.doubts)
 
     def to_json(self) -> Row:
-        """Return the document of `clwl what-if --method history --json`."""
         before = self.before.to_json()
         after = self.after.to_json()
         return {

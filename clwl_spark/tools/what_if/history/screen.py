@@ -39,7 +39,6 @@ def history_parts(answer: ReplayedHistory, limit: int) -> Iterator[RenderableTyp
 
 
 def _progress_table(answer: ReplayedHistory) -> Listing:
-    """Return a table of the messages that arrive, wait or fail, with and without the change."""
     rows = []
     for key, before in answer.before.progress.items():
         after = answer.after.progress[key]
@@ -55,7 +54,6 @@ def _progress_table(answer: ReplayedHistory) -> Listing:
 
 
 def _queue_parts(answer: ReplayedHistory, limit: int) -> Iterator[RenderableType]:
-    """Yield a table of when each transmission queue fills, and the MAXDEPTH that it needs."""
     rows = [
         (
             f"{queue.xmitq} on {queue.qmgr}",

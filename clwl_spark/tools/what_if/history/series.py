@@ -105,7 +105,6 @@ def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]
 def _read_patch_changes(
     lake: TableSource, heads: Sequence[SnapshotHead]
 ) -> dict[str, dict[str, list[StatusChange]]]:
-    """Read the changed rows of the snapshots that are patches, by snapshot and table."""
     # Only a patch has `changed_tables`. A change without values is a removed row.
     patches = [head.snapshot_id for head in heads if head.changed_tables is not None]
     changes: dict[str, dict[str, list[StatusChange]]] = defaultdict(lambda: defaultdict(list))
@@ -199,7 +198,6 @@ class Series(MemoryTables):
 
 
 def _differences(previous: Stage, stage: Stage) -> Iterator[RowChange]:
-    """Yield the rows that a stage adds, changes or removes, compared with the previous stage."""
     for table in CONTENT:
         if stage.tables[table] is previous.tables[table]:
             continue

@@ -116,7 +116,6 @@ class Side:
         self._release_waiting()
 
     def _release_waiting(self) -> None:
-        """Follow the messages that wait, and keep their paths and stays."""
         self._planned = self._plan_release()
         self._held: _Held | None = None
         self.stays: Stays = {}
@@ -207,7 +206,6 @@ class Side:
         return self.messages.where(~is_down), groups.count().collect()
 
     def _count_paths(self, counter: PathCounter) -> tuple[pa.Table, pa.Table]:
-        """Count the routed messages on the workers; return rows of `paths` and `path_counts`."""
         lake = self._lake
         schema = with_plain_strings(lake.spark, from_arrow_schema(COUNTED_SCHEMA))
         rows = to_arrow(self._blocks.mapInArrow(counter.count, schema).select(*schema.names))
@@ -289,7 +287,6 @@ class Side:
         return _Held(followed.path_rows, followed.counts)
 
     def _add_endings(self, rows: Sequence[Row]) -> None:
-        """Add rows to the in-memory table `hop_endings`, without duplicates."""
         known = self._memory.in_memory(HOP_ENDINGS.name).to_pylist()
         distinct = {(row[ENDING_ID], row[ORDINAL]): row for row in (*known, *rows)}
         self._set_rows(HOP_ENDINGS.name, list(distinct.values()))
