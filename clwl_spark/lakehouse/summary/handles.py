@@ -58,7 +58,12 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import CLASS_ID, FIRST_PLAN_ID, HAPPENS, HOP
-from clwl_spark.tables.timestamps import DAY, LAST, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import (
+    DAY,
+    LAST,
+    format_micros,
+    from_epoch_micros,
+)
 
 HANDLE_AGE: Final = 7 * DAY
 """How long a lost route keeps the doubt. Without a limit, a retired host would keep it for ever."""
@@ -175,7 +180,7 @@ def _as_doubt(stranded: Sequence[tuple[_Use, _LostRoute]]) -> Doubt:
         use.last_put if lost.is_standing else min(use.last_put, lost.lost_at + HANDLE_AGE)
         for use, lost in stranded
     )
-    time = format_timestamp(from_epoch_micros(first_lost.lost_at), "seconds")
+    time = format_micros(first_lost.lost_at, "seconds")
     when = "its channel failed" if first_lost.is_standing else time
     detail = (
         f"the puts to {queue} on {qmgr} do not show whether their handle stays open. A handle that "

@@ -21,7 +21,7 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess, by_urge
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Ending, Fault
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row, sum_by
+from clwl_spark.rows import Row, json_list, optional_json, sum_by
 from clwl_spark.tables.timestamps import format_timestamp
 
 FIRST_HOP_ONLY: Final = Assessment(
@@ -220,11 +220,11 @@ class Account:
         return {
             **(self.dispositions or DispositionCounts()).to_json(),
             **self.assessment.to_json(),
-            "doubts": [doubt.to_json() for doubt in (*self.doubts, *self.failed_gates)],
-            "tolerated": [doubt.to_json() for doubt in self.tolerated],
+            "doubts": json_list((*self.doubts, *self.failed_gates)),
+            "tolerated": json_list(self.tolerated),
             "rejections": dict(self.rejections.by_error),
             "period": self.period.to_json(),
-            "basis": self.basis.to_json() if self.basis else None,
+            "basis": optional_json(self.basis),
         }
 
 

@@ -35,12 +35,7 @@ from clwl_spark.routing.paths.put_plans import UNKNOWN_NAME_REASONS
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import LOADS, OBSERVED_ROUTES, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import (
-    DELAYED_UNTIL,
-    RECORDED_AT,
-    RECORDED_RESULTS,
-    SHOWS_END,
-)
+from clwl_spark.tables.backlogs import DELAYED_UNTIL, RECORDED_AT, RECORDED_RESULTS, SHOWS_END
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, CAUSE, DISPOSITION, HOP
 from clwl_spark.tables.loading import FIRST_RECORD, LOAD_ID
@@ -48,7 +43,7 @@ from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import (
     DAY,
     HOUR,
-    format_timestamp,
+    format_micros,
     from_epoch_micros,
     to_epoch_micros,
 )
@@ -118,7 +113,7 @@ def _as_doubt(spell: _Failures, inquiry: Inquiry) -> Doubt:
 
 
 def _detail_and_remedy(spell: _Failures) -> tuple[str, str]:
-    first = format_timestamp(from_epoch_micros(spell.first), "seconds")
+    first = format_micros(spell.first, "seconds")
     # These queues hold MQ's own events and traces, and count as failing only when they are full.
     if spell.queue in _EVIDENCE_QUEUES:
         detail = f"{spell.queue} on {spell.qmgr} was full at {first}, so MQ's records are missing"

@@ -18,7 +18,12 @@ from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
-from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    DAY,
+    format_micros,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 
 _INVALID_VALUE: Final = (
     "a value is missing or invalid",
@@ -164,11 +169,11 @@ def _explain_no_snapshot(catalog: SnapshotCatalog, first: int, last: int) -> tup
                     "corrected files, and run `clwl restate`"
                 ),
             )
-    since = format_timestamp(from_epoch_micros(first), "seconds")
+    since = format_micros(first, "seconds")
     problem = "the lake has no valid snapshot"
     if catalog.refs:
         oldest = catalog.refs[0]
-        start = format_timestamp(from_epoch_micros(oldest.valid_from), "seconds")
+        start = format_micros(oldest.valid_from, "seconds")
         problem = f"the first snapshot, {oldest.snapshot_id}, starts later, at {start}"
     return problem, (
         "Ingest the configuration that applied to the puts with `clwl ingest FILES "

@@ -45,7 +45,7 @@ from clwl_spark.tables.backlogs import (
 )
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION, HAPPENS, HOP
-from clwl_spark.tables.timestamps import LAST, format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import LAST, format_micros, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _OUTAGE_TEXTS: Final = {
@@ -162,7 +162,7 @@ def _met_gaps(
         hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
     totals = _sum_by_gap(hops, frame_from_arrow(inquiry.lake.spark, gaps))
     for _snapshot_id, gap_kind, qmgr, subject, gap_start, first, last, count in totals.collect():
-        time = format_timestamp(from_epoch_micros(gap_start), "seconds")
+        time = format_micros(gap_start, "seconds")
         values = {"name": subject, "qmgr": qmgr, "time": time, "count": count}
         detail, remedy = texts[gap_kind]
         yield Doubt(

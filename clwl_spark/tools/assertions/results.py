@@ -198,9 +198,8 @@ def _failure_details(result: AssertionResult) -> str:
         f"expected:  {statement_text(assertion.statement)}",
     ]
     lines += [f"why:       {assertion.why}"] if assertion.why else []
-    lines += [f"found:     {result.said}"]
     listed, more = result.case_lines(_MAX_LISTED_CASES)
-    lines += listed
+    lines += [f"found:     {result.said}", *listed]
     lines += [f"and {counted(more, 'more case')}"] if more else []
     return "\n".join(lines)
 

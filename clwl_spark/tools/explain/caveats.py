@@ -313,13 +313,12 @@ def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:
             "its DISPLAY CHSTATUS(*) output to check",
         )
     # From TIER_OF_WAITING on, a status makes messages wait, as RETRYING and STOPPED do.
-    down = [
-        candidate for candidate in routes if STATUS_TIERS[candidate[c.STATUS]] >= TIER_OF_WAITING
-    ]
-    if down:
-        statuses = join_names(
-            f"{candidate[c.CHANNEL]} is {candidate[c.STATUS]}" for candidate in down
-        )
+    statuses = join_names(
+        f"{candidate[c.CHANNEL]} is {candidate[c.STATUS]}"
+        for candidate in routes
+        if STATUS_TIERS[candidate[c.STATUS]] >= TIER_OF_WAITING
+    )
+    if statuses:
         yield _caveat(
             put, f"messages wait on a transmission queue of {put.qmgr}: {statuses}", is_warning=True
         )

@@ -433,10 +433,11 @@ def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> l
 
 
 def _later_failures(flow: Flow) -> list[str]:
-    later = (
-        ending for ending, _ in flow.ranked() if ending.is_harm and ending.qmgr != flow.put.qmgr
-    )
-    return [f"messages are {ending.phrase}: {ending.detail}" for ending in later]
+    return [
+        f"messages are {ending.phrase}: {ending.detail}"
+        for ending, _ in flow.ranked()
+        if ending.is_harm and ending.qmgr != flow.put.qmgr
+    ]
 
 
 def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:

@@ -30,11 +30,7 @@ from clwl_spark.tables import OUTCOMES, REALLOCATIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import LEFT_AT, REACHED_AT, STAY_REASON, WAIT_CHANNEL
 from clwl_spark.tables.hops import HOP
-from clwl_spark.tables.timestamps import (
-    format_micros,
-    format_timestamp,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import format_micros, format_timestamp, to_epoch_micros
 from clwl_spark.tables.waiting import (
     AT,
     DECIDING_RULE,
@@ -151,12 +147,8 @@ def describe_outcome(result: EventOutcome) -> list[str]:
         return _describe_not_eligible(result)
     if result.outcome == Reallocation.FAILED:
         text = REASON_TEXTS.get(result.reason, "")
-        return [
-            (
-                f"Reallocation failed with reason code {result.reason} {text}, so the message "
-                "stays where it is."
-            )
-        ]
+        failure = f"Reallocation failed with reason code {result.reason} {text}"
+        return [f"{failure}, so the message stays where it is."]
     if result.outcome == Reallocation.MOVED:
         return [_describe_move(result)]
     return _describe_still_favoured(result)
@@ -222,13 +214,12 @@ def _rank_versus_priority_advice(result: EventOutcome, rule: int) -> list[str]:
     better channel status.
     """
     tier = STATUS_TIERS[result.status]
-    outranked = [
-        candidate for candidate in result.candidates if candidate[c.ELIMINATED_BY] in _RANKS
-    ]
     better = [
         candidate
-        for candidate in outranked
-        if candidate[c.STATUS_TIER] < tier and candidate[c.PUT_ENABLED]
+        for candidate in result.candidates
+        if candidate[c.ELIMINATED_BY] in _RANKS
+        and candidate[c.STATUS_TIER] < tier
+        and candidate[c.PUT_ENABLED]
     ]
     sentence = (
         f"{_RANKS[rule]} is checked before channel status (rules 8 to 11), so messages stay with "
@@ -240,14 +231,7 @@ def _rank_versus_priority_advice(result: EventOutcome, rule: int) -> list[str]:
             sentence,
             "No lower-ranked route has a better channel status, so CLWLPRTY would not help here.",
         ]
-    best = min(
-        better,
-        key=lambda candidate: (
-            candidate[c.STATUS_TIER],
-            candidate[c.DEST_QMGR],
-            candidate[c.CHANNEL],
-        ),
-    )
+    best = min(better, key=itemgetter(c.STATUS_TIER, c.DEST_QMGR, c.CHANNEL))
     instead = (
         f"{best[c.CHANNEL]} to {best[c.DEST_QMGR]} is {best[c.STATUS]}. With CLWLPRTY instead of "
         "CLWLRANK, such messages would go there while this channel is down, and return to this "

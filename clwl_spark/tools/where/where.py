@@ -555,8 +555,11 @@ def _is_reached_from(
     Only the hops in `before` whose state is in `states` count. A hop without a cluster channel
     matches any queue manager, because its row does not show where its channel leads.
     """
-    matching = [hop for hop in before if hop.state in states]
-    return any(not hop.row[c.CHANNEL] or hop.row[c.DEST_QMGR] == row[c.QMGR] for hop in matching)
+    return any(
+        not hop.row[c.CHANNEL] or hop.row[c.DEST_QMGR] == row[c.QMGR]
+        for hop in before
+        if hop.state in states
+    )
 
 
 _ROUTE_COLUMNS: Final = (c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT)
