@@ -1,9 +1,8 @@
 """The rows of a snapshot, as events change them. Source: SEMANTICS S2, S5, 3 and P1.
 
-A row's *source* names the file that it comes from. An event is a row of `status_events` or of
-`config_events`, or a change that the next capture shows, which has NEW_ROWS. DEFAULT_STATUS is
-INACTIVE. A status's *tier* is its rank in workload balancing: 1 for RUNNING and INACTIVE, and at
-least TIER_OF_WAITING for a channel that is down.
+An event is a row of `status_events` or of `config_events`, or a change that the next capture shows,
+which has NEW_ROWS. A status's *tier* is its rank in workload balancing: 1 for RUNNING and INACTIVE,
+and at least TIER_OF_WAITING for a channel that is down.
 """
 
 import json
@@ -198,7 +197,6 @@ class Definitions:
         return changes
 
     def _store_row(self, table: str, row: Row) -> None:
-        """Add or replace an object's definition in memory."""
         # A queue manager's own row has no name column, so its name is blank.
         name = row.get(_NAME_COLUMN[table], "")
         key = tuple(row[column] for column in TABLES[table].keys[1:])
@@ -216,7 +214,6 @@ def _replaced_keys(rows: Mapping[Key, Row], event: Row) -> list[Key]:
 
 
 def _blank_row(object_key: ObjectKey) -> Row:
-    """Return a definition without attributes for the MQ object that an event creates."""
     known = {c.OBSERVER: DEFAULT_OBSERVER, c.QMGR: object_key.qmgr, c.CLUSTER: ""}
     known[_NAME_COLUMN[object_key.table]] = object_key.name
     return {column: known.get(column) for column in _stored_columns(TABLES[object_key.table])}
@@ -225,7 +222,6 @@ def _blank_row(object_key: ObjectKey) -> Row:
 def _diff_object_rows(
     table: str, earlier: Mapping[Key, Row], rows: Mapping[Key, Row]
 ) -> Iterator[RowChange]:
-    """Compare an MQ object's old and new rows, and yield those added, changed or removed."""
     for key in sorted({*rows, *earlier}, key=repr):  # A key can contain None.
         old = earlier.get(key)
         new = rows.get(key)
@@ -285,10 +281,7 @@ class Statuses:
     def __init__(
         self, rows: Iterable[Row], channels: Iterable[Receiver], others: Iterable[Row] = ()
     ) -> None:
-        """Start from a snapshot's status rows and CLUSRCVRs.
-
-        `others` are its rows of `message_channels`.
-        """
+        """Start from a snapshot's status rows and CLUSRCVRs."""
         self.rows: dict[StatusKey, Row] = {}
         self.is_significant = False
         # The row that each changed instance had at the last `pop_changes`; None if it had none.
@@ -408,7 +401,6 @@ class Statuses:
         return changes
 
     def _store_row(self, row: Row) -> None:
-        """Add or replace a channel instance's status row in memory."""
         key = StatusKey(row[c.QMGR], row[c.CHANNEL], row[c.CHLTYPE], row[c.REMOTE_QMGR])
         if key not in self.rows:
             self._by_channel[key.qmgr, key.channel].append(key)
@@ -468,8 +460,7 @@ def _tier(row: Row) -> int:
     return STATUS_TIERS.get(row[c.STATUS], 1)
 
 
-def _status_and_backlog(row: Row) -> tuple[str | None, int | None]:
-    return row[c.STATUS], row[c.BACKLOG]
+_status_and_backlog = itemgetter(c.STATUS, c.BACKLOG)
 
 
 class Estate:
@@ -530,7 +521,6 @@ class Estate:
         return is_known
 
     def _change_definition(self, event: Row) -> None:
-        """Apply a configuration event, and keep track of the channels and clusters it changes."""
         table, owner, name = _object_of(event)
         # A shared queue is stored under each member of its group, but only one reports the event. A
         # change from the next capture already comes for each member.

@@ -65,10 +65,7 @@ class Evidence:
         self._outages = OutageReader(self.estate, capture, following, start)
 
     def _add_next_capture(self, lake: Lake, capture: Network, following: Network) -> None:
-        """Add the changes and statuses that the next capture dates within this period.
-
-        `capture` is the period's own snapshot, and `following` is the next one.
-        """
+        """Add the changes and statuses that the next capture dates within this period."""
         times = FactTimes.read(lake, following.snapshot_id)
         # A snapshot has no zones if the user has stated that its changes were made at its start.
         if times.zones:
@@ -128,8 +125,6 @@ def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
     A table can have been captured before its snapshot starts. The events in between are repeated at
     that start.
     """
-    # `defined_at` says when each table was captured. It is empty unless the snapshot is from a
-    # user's tables.
     since = min(period.defined_at.values(), default=period.start)
     if since >= period.start:
         return
@@ -209,7 +204,6 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
 
 
 def _statuses(lake: Lake, snapshot_id: str) -> set[tuple[Any, ...]]:
-    """Return the (queue manager, channel, status, source file) of a snapshot's statuses."""
     statuses: set[tuple[Any, ...]] = set()
     for table in STATUS_TABLES:
         rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])

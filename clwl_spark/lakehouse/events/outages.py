@@ -1,7 +1,5 @@
 """Decide what the events of channels and queue managers show about outages (SEMANTICS S5).
 
-The status DEFAULT_STATUS is INACTIVE: the channel is idle, but can send.
-
 An event's ORIGIN says what issued it, such as a channel instance or a command. A *key* identifies
 one channel instance. A sender is *cut off* while the queue manager at its other end is inactive.
 """
@@ -93,7 +91,6 @@ class OutageReader:
                 self._note_gap(GapKind.BRIEF_RUN, key, first_start, last_stop + _INSTANT)
 
     def _note_following(self, events: Sequence[Row]) -> None:
-        """Link each channel event to the next one of the same channel."""
         latest: dict[tuple[str, str], Row] = {}
         for event in events:
             if is_status_event(event) and event[ORIGIN] not in _POLLED:
@@ -103,14 +100,12 @@ class OutageReader:
                 latest[channel] = event
 
     def _changes(self, event: Row) -> Iterator[Row]:
-        """Yield the changes that one event proves."""
         if not is_status_event(event):
             yield event
         elif event[ORIGIN] == CAPTURE:
             # This is not a real event, but a status that the next capture shows.
             yield from self._captured(event)
         elif event[ORIGIN] == Origin.SCRAPE:
-            # A scraped status counts if the sender is down or had been.
             keys = self._statuses.affected_keys(event)
             if is_down(event[c.STATUS]) or any(is_down(self._statuses.status(key)) for key in keys):
                 yield from self._reported(event)
@@ -217,7 +212,6 @@ class OutageReader:
         The caller then leaves the status as it is, so that the outage does not last forever.
         """
         qmgr = event[c.QMGR]
-        # Tier 1 is RUNNING and INACTIVE, in which a channel can send.
         if STATUS_TIERS.get(event[c.STATUS], 1) == 1:
             return False
         # With CHLEV(EXCEPTION), MQ reports that a channel fails, but not that it starts again.
@@ -249,7 +243,6 @@ class OutageReader:
     def _note_gap(
         self, kind: GapKind, key: StatusKey, since: datetime, until: datetime | None
     ) -> None:
-        """Record that a channel's status is not known for some time."""
         # A hop names a cluster channel, but only the transmission queue of any other channel.
         name = key.channel
         if key.chltype != "CLUSSDR":
@@ -279,5 +272,4 @@ class OutageReader:
 
 
 def _with_status(event: Row, key: StatusKey, status: str) -> Row:
-    """Return a copy of an event that gives one channel instance a status."""
     return event | key._asdict() | {c.STATUS: status}

@@ -34,10 +34,7 @@ from clwl_spark.tables import columns as c
 
 
 class Window(NamedTuple):
-    """When a change can have happened. The times are equal if its zone is known.
-
-    It has the earliest, likeliest and latest time.
-    """
+    """When a change can have happened. The times are equal if its zone is known."""
 
     earliest: datetime
     likeliest: datetime
@@ -114,11 +111,9 @@ class Placing:
         self._apply(certain, now)
 
     def _puts_affected_by(self, differences: Iterable[Difference]) -> set[Put]:
-        """Return the sample puts on which to try some changes."""
         return set().union(*map(self._possible_puts, differences))
 
     def _pending(self, differences: Iterable[Difference]) -> list[Difference]:
-        """Return those of some changes that have not been applied yet."""
         return [change for change in differences if change not in self._applied]
 
     def _apply(self, differences: Collection[Difference], time: datetime) -> None:
@@ -191,7 +186,6 @@ class Placing:
         return {put: self._flows[key] for put, key in keys.items()}
 
     def _affecting(self, put: Put) -> _State:
-        """Return the changes that can alter a put's paths."""
         if put not in self._relevant:
             pair = self._pair
             affecting = (change for change in pair.differences if put in pair.scope(change))
@@ -243,11 +237,7 @@ class Placing:
 def _is_invented(
     shares: tuple[float, float], before: tuple[float, float], after: tuple[float, float]
 ) -> bool:
-    """Return whether a mixed state harms a put in a way that neither capture does.
-
-    Each argument is the put's pair of harm shares: in that state, under the first capture, and
-    under the next one.
-    """
+    """Return whether a mixed state harms a put in a way that neither capture does."""
     compared = zip(shares, before, after, strict=True)
     return any(share and not (old or new) for share, old, new in compared)
 
@@ -255,10 +245,7 @@ def _is_invented(
 def _times_to_try(
     windows: Iterable[Window], recorded: Iterable[datetime], end: datetime
 ) -> list[datetime]:
-    """Return the times before `end` at which some change can apply, in order.
-
-    These are the times of the `recorded` events, and the likeliest and latest time of each window.
-    """
+    """Return the times before `end` at which some change can apply, in order."""
     times = list(recorded)
     for window in windows:
         times += [window.likeliest, window.latest]

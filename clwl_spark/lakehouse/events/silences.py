@@ -149,7 +149,6 @@ def _failed_times(
 ) -> Iterator[Silence]:
     """Yield the time from just before each failed start until the sender may have run again."""
     history = [_SignOfLife(event[AT], event[c.STATUS] == _RUNNING) for event in events]
-    # These starts are only possible, and `is_start` means that an event reports one.
     history += [_SignOfLife(time, is_start=False) for time in other_starts]
     history.sort()
     next_fetch = _SignOfLife(last_event + _FETCH_INTERVAL, is_start=False)
@@ -225,7 +224,6 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
     if not captures:
         return []
 
-    # START CHANNEL only enables a channel. `resolve_starts` decides which starts are commands.
     is_command = pc.field(ORIGIN).isin([Origin.COMMAND.value]) & (pc.field(c.STATUS) == _RUNNING)
     reported = resolve_starts(events).filter(~is_command)
     by_qmgr = group_by(_events_around(reported, span), itemgetter(c.QMGR))
@@ -239,7 +237,6 @@ def find_silences(lake: Lake, span: TimeSpan) -> list[Silence]:
 
 
 def _overlaps(period: Period, span: TimeSpan) -> bool:
-    """Return whether a snapshot is in force at any time of a span, whose bounds are optional."""
     has_end = period.next is not None
     ends_before = span.since and has_end and from_epoch_micros(period.end) <= span.since
     starts_after = span.until and from_epoch_micros(period.start) >= span.until
@@ -272,10 +269,7 @@ def _events_around(events: pa.Table, span: TimeSpan) -> list[Row]:
 def _silent_senders(
     lake: Lake, captures: Sequence[Period], by_qmgr: dict[str, list[Row]], failures: Sequence[Row]
 ) -> Iterator[Silence]:
-    """Yield the silences of each sender that has events or failed starts.
-
-    `by_qmgr` has each queue manager's events by time, and `failures` are rows of `failed_starts`.
-    """
+    """Yield the silences of each sender that has events or failed starts."""
     # The definitions of the last capture decide which channels are senders.
     network = Network(Snapshot.of(lake, captures[-1].head.snapshot_id), {})
     events_of = _group_by_sender(network, chain.from_iterable(by_qmgr.values()))

@@ -5,8 +5,6 @@ starts a patch, at its own time.
 
 A timeline is a function of those events and of both snapshots, whatever order they were loaded in.
 When they change, its patches are replaced from the first one that differs. Source: SEMANTICS S5.
-
-A base's *mark* records a *digest*, or hash, of the evidence that its timeline was built from.
 """
 
 import json
@@ -184,8 +182,7 @@ def _apply_evidence(
             is_known = evidence.estate.apply(event)
             applied.append((event, is_known))
         # A cluster channel's routine start or end makes no snapshot, and joins the next one.
-        changes = evidence.estate.pop_changes()
-        if changes:
+        if changes := evidence.estate.pop_changes():
             name = f"{base}@{format_timestamp(time)}"
             patches.append(TimelinePatch(name, time, changes))
     return patches, applied
@@ -218,7 +215,6 @@ def _count_unchanged(
 
 
 def _changes_of(patch: TimelinePatch) -> dict[tuple[str, str], Row]:
-    """Return a patch's new values by table and key. A removed row has none."""
     return {
         (change.table, change.key): {} if change.change == REMOVED else _compared_values(change.row)
         for change in patch.changes
@@ -226,7 +222,6 @@ def _changes_of(patch: TimelinePatch) -> dict[tuple[str, str], Row]:
 
 
 def _compared_values(row: Mapping[str, Any]) -> Row:
-    """Return a row without its null values, and without the file that reported it."""
     return without_nulls(without_keys(row, [c.SOURCE]))
 
 

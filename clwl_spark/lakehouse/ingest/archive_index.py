@@ -60,7 +60,6 @@ class ArchiveIndex:
                 self._add_stored(row["file"], row["version"], json.loads(row["documents"]))
 
     def _add_stored(self, file: str, version: str, records: list[dict[str, object]]) -> None:
-        """Remember a file's documents from its row, and the snapshots that they are in."""
         self._stored_versions[file] = version
         self._documents[file] = []
         for record in records:
@@ -77,7 +76,6 @@ class ArchiveIndex:
         return bool(self._skipped) or any(row["problem"] for row in self._stored_rows)
 
     def knows(self, file: str, version: str) -> bool:
-        """Return whether this version of a file has been described before."""
         return self._stored_versions.get(file) == version
 
     def describe(self, sources: Sources, store_versions: Mapping[Path, str]) -> list[Document]:
@@ -112,13 +110,10 @@ class ArchiveIndex:
         )
 
     def add(self, documents: Iterable[Document], snapshot_id: str) -> None:
-        """Note that some documents were ingested into a snapshot."""
         self._snapshot_ids |= dict.fromkeys(map(_identity, documents), snapshot_id)
 
     def add_skipped(self, documents: Iterable[Document], capture: SkippedCapture) -> None:
-        """Note that the files of some documents belong to a capture that could not be read."""
-        for document in documents:
-            self._skipped[document.file] = capture
+        self._skipped |= {document.file: capture for document in documents}
 
     def write(self) -> None:
         """Replace the table's rows by those of the files that were described."""

@@ -24,9 +24,6 @@ def find_compressed_days(
 
     A file is left out if its day is known anyway: from other files of the archive, or because the
     lake got that day's dumps before they were compressed.
-
-    `entries` has each document of the archive. An entry's `path_time` is the time in its path, if
-    any, and its `subjects` are the queue managers that it is a dump of. Days are those of `zone`.
     """
     # A supported format is recognized by its content, whatever the file is called.
     compressed = [

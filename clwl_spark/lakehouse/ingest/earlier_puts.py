@@ -76,12 +76,8 @@ def serve_earlier_puts(lake: Lake) -> bool:
 
 
 def _first_put_to_serve(lake: Lake, first_capture: SnapshotHead, earliest: SnapshotHead) -> int:
-    """Return the time of the first put that is older than every snapshot; LAST if there is none.
-
-    `earliest` is the first valid snapshot, which may be an existing copy.
-    """
+    """Return the time of the first put that is older than every snapshot; LAST if there is none."""
     served_from = earliest.valid_from or 0
-    # A put that is more than WRONG_CLOCK, a year, before the capture has a wrong time.
     credible_from = (first_capture.valid_from or 0) - WRONG_CLOCK
     # With --base and --valid-from, the user can start a snapshot before the first capture. The user
     # has then chosen where the history begins, and no copy is made.
@@ -103,8 +99,7 @@ def drop_outdated_copy(lake: Lake) -> bool:
     Return False if one has to stay for now, because an unfinished run may be using it.
     """
     first = _first_capture(lake)
-    copies = [head for head in _all_snapshots(lake) if head.is_copy]
-    for copy in copies:
+    for copy in [head for head in _all_snapshots(lake) if head.is_copy]:
         if first and not copy.being_written and _is_copy_of(lake, copy, first):
             continue
         if is_running(lake):
@@ -133,7 +128,6 @@ def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
 
     It does if it is named after that capture, and was written after the capture's last ingest.
     """
-    # A copy has the name of its capture with the suffix EARLIER.
     if copy.snapshot_id != first.snapshot_id + EARLIER:
         return False
     rows = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [copy.snapshot_id, first.snapshot_id])
@@ -142,10 +136,7 @@ def _is_copy_of(lake: Lake, copy: SnapshotHead, first: SnapshotHead) -> bool:
 
 
 def _write_copy(lake: Lake, first: str, start: int) -> None:
-    """Store a copy of the snapshot `first`, without its status, that is valid from `start`.
-
-    `start` is in microseconds.
-    """
+    """Store a copy of the snapshot `first`, without its status, that is valid from `start`."""
     # `merging` gives the rows exactly as they are stored. Then all that was true only at the time
     # of the capture is removed: the status, the REFRESH and RESET commands in `actions`, and the
     # rows of `captures` and `views` which say that status was captured.

@@ -208,7 +208,6 @@ class GapSearch:
         return defined_qmgrs(self.tables.__getitem__)
 
     def _expected_qmgrs(self) -> set[str]:
-        """Return the queue managers of which the capture should have definitions."""
         # Expect those that either capture defines, that the previous log has not retired, or that a
         # dump's header names.
         log = self.previous.log
@@ -233,7 +232,6 @@ class GapSearch:
         return distinct(status, c.REMOTE_QMGR, status="RUNNING", chltype="CLUSSDR")
 
     def _state_of_defined(self, qmgr: str) -> CaptureState:
-        """Return whether a queue manager's definitions in the capture are complete, or why not."""
         file = self.files.main.get(qmgr)
         # `collect` writes such a file in place of the reply of a queue manager that did not answer.
         if file and file.is_last_known:
@@ -327,7 +325,6 @@ class GapSearch:
         return lacks_usual_footer and self._has_lost_objects(qmgr)
 
     def _has_lost_objects(self, qmgr: str) -> bool:
-        """Return whether the previous snapshot defines an object that the capture lacks."""
         objects_before = distinct(self.previous.table(DEFINITIONS.name), c.OBJECT, qmgr=qmgr)
         objects_now = distinct(self.tables[DEFINITIONS.name], c.OBJECT, qmgr=qmgr)
         return bool(objects_before - objects_now)
@@ -340,7 +337,6 @@ class GapSearch:
         return max((time for time in times if time and time <= now), default=self.start)
 
     def _state_of_absent(self, qmgr: str) -> CaptureState:
-        """Decide whether a queue manager without definitions has failed, is missing or is gone."""
         # It has a file, but that gave no definitions.
         if qmgr in self.files.main or self._useless_file(qmgr):
             return CaptureState.FAILED
@@ -419,10 +415,7 @@ class GapSearch:
         return channels - distinct(self.tables[CLUSTER_CHANNELS.name], c.CHANNEL)
 
     def _capture_by_decision(self, qmgr: str, state: CaptureState) -> QmgrCapture | None:
-        """Return a queue manager's row of the log if the user has decided to keep or retire it.
-
-        The decision can be from this job or an earlier one. Without one the result is None.
-        """
+        """Return a queue manager's row of the log if the user has decided to keep or retire it."""
         decision = None if state == CaptureState.COMPLETE else self._decision(qmgr, state)
         if decision is None:
             return None
@@ -433,10 +426,7 @@ class GapSearch:
         return capture if self._has_definitions(qmgr, state) else self.previous.fill(capture)
 
     def _decision(self, qmgr: str, state: CaptureState) -> _Decision | None:
-        """Return the user's decision on a queue manager whose capture is not complete, if any.
-
-        This job's options come first, and then the decisions of earlier jobs.
-        """
+        """Return the user's decision on a queue manager whose capture is not complete, if any."""
         if qmgr in self.policy.retired:
             return _Decision.RETIRE
         # Such a queue manager needs no new dump, but it can be kept only if it has definitions.
@@ -503,7 +493,6 @@ class GapSearch:
         return not (has_lost_its_file or is_gone)
 
     def _is_known(self, qmgr: str) -> bool:
-        """Return whether this capture or the previous snapshot defines a queue manager."""
         return qmgr in self.defined or qmgr in self.previous.defined
 
     def _is_absent(self, qmgr: str, state: CaptureState) -> bool:
@@ -563,7 +552,6 @@ class GapSearch:
         return doubtful
 
     def _capture(self, qmgr: str, state: CaptureState) -> QmgrCapture:
-        """Build a queue manager's row of the log, and fill a gap with earlier definitions."""
         # Without a main file, the row names the useless file that should have been its dump, if
         # any.
         file = self.files.main.get(qmgr) or DefiningFile(self._useless_file(qmgr), "")
@@ -583,8 +571,7 @@ class GapSearch:
     def _with_best_definitions(self, gap: QmgrCapture, file_time: datetime) -> QmgrCapture:
         """Return a gap's row of the log, set to use the best definitions that are available.
 
-        Those are normally the previous snapshot's. The gap's own file, which is from `file_time`,
-        is used only in the three cases below.
+        Those are normally the previous snapshot's, and in three cases those of the gap's own file.
         """
         filled = self.previous.fill(gap)
         # If no object is lost, the rest of the file is newer than anything that the lake has.

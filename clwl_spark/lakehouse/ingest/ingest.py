@@ -279,7 +279,6 @@ class _Reading(NamedTuple):
 
 
 def _merge_files(context: _Ingest) -> IngestSummary:
-    """Parse the files, store the resulting snapshot, and report what was done."""
     options = context.options
     # The files apply on top of --base, or else on top of the snapshot's own stored content.
     earlier_id = options.base or (context.snapshot_id if context.old else None)
@@ -331,10 +330,7 @@ def _read_and_inspect(context: _Ingest, earlier_id: str | None) -> _Reading:
 
 
 def _read_on_top_of(context: _Ingest, earlier_id: str | None) -> _Reading:
-    """Apply the files to the snapshot `earlier_id`, if any, without writing anything.
-
-    That is either the snapshot's base, or the snapshot itself if the files are merged into it.
-    """
+    """Apply the files to the snapshot `earlier_id`, if any, without writing anything."""
     lake = context.lake
     sources = context.sources
     snapshot_id = context.snapshot_id
@@ -355,8 +351,6 @@ def _read_on_top_of(context: _Ingest, earlier_id: str | None) -> _Reading:
     content = with_empty_captures(content, sources)
     require_usable(content, sources, earlier_id, strict=context.options.strict)
 
-    lake = context.lake
-    snapshot_id = context.snapshot_id
     # A merge keeps the stored rejects of the queue managers that it has no new files for.
     rejects = content.rejects
     if merged_into:
@@ -384,13 +378,11 @@ def inspect_tables(
 
 
 def _write(context: _Ingest, reading: _Reading, valid_from: datetime | None) -> None:
-    """Store a snapshot, with the times of its facts and the digests of its files."""
     head = _new_snapshot_row(context, reading, valid_from)
     context.on_progress("writing", 0, 1)
     # An existing snapshot gets new times only if its content has changed and routing has not used
     # it, or if the same files now come with a stated zone.
-    lake = context.lake
-    snapshot_id = context.snapshot_id
+    lake, snapshot_id = context.lake, context.snapshot_id
     is_changed = bool(reading.inspection.changed_content)
     # A script that is merged into a snapshot takes over its start.
     options = (
@@ -473,11 +465,7 @@ def with_empty_captures(content: SnapshotContent, sources: Sources) -> SnapshotC
 def require_usable(
     content: SnapshotContent, sources: Sources, earlier_id: str | None, *, strict: bool
 ) -> None:
-    """Raise if ingested files have nothing usable, or if `strict` and a record was rejected.
-
-    `earlier_id` is the snapshot that the files are applied to; None if they must describe one
-    alone.
-    """
+    """Raise if ingested files have nothing usable, or if `strict` and a record was rejected."""
     rejects = [f"{reject.file}:{reject.line}: {reject.reason}" for reject in content.rejects]
     examples = "; ".join(rejects[:_REJECTS_IN_ERROR]) or "no MQ objects found"
     # A DELETE alone gives no row, but it is a valid change to an existing snapshot.
@@ -560,8 +548,6 @@ def _find_base(lake: Lake, base: str, old: _StoredSnapshot | None) -> _StoredSna
 
 def _is_to_be_rebuilt(context: _Ingest, old: _StoredSnapshot, base: _StoredSnapshot | None) -> bool:
     """Return whether an existing snapshot has to be created again from its changed base.
-
-    `old` is the existing snapshot, and `base` that of --base, if given.
 
     Raises:
         LakeStateError: it has another base, or the base has changed and it also has other files.
@@ -669,7 +655,6 @@ class FileDigests:
         self._lake.replace(INGESTED_FILES.name, table, c.SNAPSHOT_ID, [self._snapshot_id])
 
     def _unchanged_qmgrs(self) -> Mapping[str, QmgrFiles]:
-        """Return the queue managers whose input files are unchanged since the last ingest."""
         rows = self._snapshot_rows(INGESTED_FILES.name)
         context = self._context_text()
         return {
@@ -693,25 +678,20 @@ class FileDigests:
         return repr((__version__, sources.observer, sources.encoding, head_states, *projects))
 
     def _digest(self, names: Sequence[str], context: str) -> str:
-        """Hash a queue manager's input files with the ingest options; '' if a file has no hash.
-
-        `context` is the result of `_context_text`.
-        """
-        if not all(name in self._files for name in names):  # Members of an archive have none.
+        """Hash a queue manager's input files with the ingest options; '' if a file has no hash."""
+        if not self._files.keys() >= set(names):  # Members of an archive have none.
             return ""
         files_in_order = sorted(self._files[name] for name in names)
         digests = [file.digest for file in files_in_order]
         return hashlib.sha256(repr((context, digests)).encode()).hexdigest()
 
     def _snapshot_rows(self, table: str) -> list[Row]:
-        """Read a table's rows for the snapshot that is being ingested."""
         return list(self._lake.in_memory(table, c.SNAPSHOT_ID, [self._snapshot_id]).to_pylist())
 
 
 def _with_skipped_qmgrs(
     content: SnapshotContent, skipped: Mapping[str, QmgrFiles]
 ) -> SnapshotContent:
-    """Report the queue managers whose files were skipped as if those had been read."""
     row_counts = Counter(content.given)
     for qmgr_files in skipped.values():
         row_counts += Counter(qmgr_files.given)

@@ -124,6 +124,5 @@ def _still_advertised(table: str, rows: list[Row], current: Tables) -> Iterator[
 
 
 def _rows_of(table: pa.Table, qmgr: str) -> list[Row]:
-    """Return a queue manager's rows, without their snapshot ID and their null cells."""
     rows = table.filter(pc.field(c.QMGR) == qmgr).drop_columns(c.SNAPSHOT_ID).to_pylist()
     return list(map(without_nulls, rows))

@@ -12,6 +12,7 @@ from functools import cached_property
 import pyarrow as pa
 
 from clwl_spark.lakehouse.ingest.table_states import TableCapture, split_parts
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.table_history import TableHistory, Version, content_digest
@@ -33,7 +34,7 @@ class PrunedRows:
         stored: Mapping[datetime, TableCapture],
         read: Callable[[TableCapture, str], pa.Table],
     ) -> None:
-        self._names = [key for key in table.keys[1:] if key not in (c.CLUSTER, c.REMOTE_QMGR)]
+        self._names = other_than(table.keys[1:], c.CLUSTER, c.REMOTE_QMGR)
         self._history = history
         self._stored = stored
         self._times = sorted(stored)

@@ -3,8 +3,7 @@
 Routing may have used a snapshot, so a repair never changes it. The repair is a new snapshot with
 the same start, which replaces it (S1). If the name is taken, it becomes NAME.r2, NAME.r3 and so on.
 
-Such snapshots are *attempts* at the same capture. A snapshot's *log* is its rows of `capture_log`,
-one for each queue manager.
+Such snapshots are *attempts* at the same capture.
 """
 
 import re

@@ -2,10 +2,6 @@
 
 Many sites date their dumps, but keep only one file of DISPLAY output. If a past day is stored
 again, because a dump is corrected or arrives late, only the lake still knows its outages.
-
-A *subject* is what a DISPLAY command lists, such as CHSTATUS. The table `captures` has a row for
-each subject that a queue manager displayed, and `views` says whether its view of the cluster is
-complete.
 """
 
 from collections import defaultdict
@@ -106,8 +102,6 @@ def find_lost_status(lake: Lake, head: SnapshotHead, sources: Sources) -> KeptSt
     if not lost:
         return None
 
-    # A status without a time of its own was taken at the old snapshot's start. OTHER_CHANNELS
-    # stands for all such channels.
     stored_times = FactTimes.read(lake, head.snapshot_id).statuses
     channel_times = {
         qmgr: {OTHER_CHANNELS: head.valid_from or 0, **stored_times.get(qmgr, {})}

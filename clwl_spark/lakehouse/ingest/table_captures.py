@@ -216,7 +216,6 @@ class StoredTables:
         self._stored_rows = lru_cache(maxsize=4 * len(CONTENT))(self._read_rows)
 
     def _add_captures(self, snapshot_id: str) -> None:
-        """Add a stored snapshot's own captures to the histories."""
         for row in self._rows_by_snapshot[snapshot_id]:
             # A capture that was carried over belongs to an earlier snapshot, and only that one adds
             # it to the history. So dropping that snapshot removes a wrong capture from the later
@@ -318,7 +317,6 @@ class StoredTables:
                 batch_rows = 0
 
     def _record(self, snapshots: Sequence[TableSnapshot]) -> None:
-        """Store in `table_captures` which captures some snapshots have."""
         rows = [
             record | {c.SNAPSHOT_ID: snapshot.snapshot_id}
             for snapshot in snapshots
@@ -416,7 +414,6 @@ def _status_times(state: State) -> dict[str, dict[str, int]]:
     # The newest poll also shows that a queue manager without rows had no status.
     times = {capture.qmgr: polls[-1].time for capture in state.log}
     times |= {qmgr: poll.time for poll in polls for qmgr in state.holding[poll]}
-    # OTHER_CHANNELS stands for all channels of a queue manager.
     return {
         qmgr: {OTHER_CHANNELS: to_epoch_micros(time)}
         for qmgr, time in times.items()

@@ -26,6 +26,7 @@ from clwl_spark.lakehouse.ingest.partial_exports import (
 )
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.losses import distinct
@@ -40,9 +41,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-DEFINITION_TABLES: Final = tuple(
-    table for table in CONTENT if table not in (*MOMENTARY_TABLES, CAPTURES.name)
-)
+DEFINITION_TABLES: Final = tuple(other_than(CONTENT, *MOMENTARY_TABLES, CAPTURES.name))
 KEPT: Final = "kept"
 """Stands for the snapshot that a queue manager's last known definitions come from."""
 _LONGEST_PAUSE: Final = timedelta(minutes=10)

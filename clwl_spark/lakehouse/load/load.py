@@ -98,6 +98,7 @@ from clwl_spark.lakehouse.load.write.writing import (
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import PassedOver
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.spark.conf import tuned_for
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS, loading
@@ -105,9 +106,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_REJECTS
 
 _REJECTS_IN_ERROR: Final = 3
-_COUNTED: Final = tuple(
-    name for name in LOADED_TABLES if name not in (REPEATED_PUTS.name, *OF_UNITS)
-)
+_COUNTED: Final = other_than(LOADED_TABLES, REPEATED_PUTS.name, *OF_UNITS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +163,6 @@ def load(
     # An earlier load may have been killed after it wrote its rows, but before it linked them.
     if checked.loaded.has_unfinished:
         finish_killed_loads(lake)
-    # Delete the earlier problems that these files correct.
     checked.problems.settle(checked.versions)
     if options.keep_repeated:  # The user confirms that the puts in doubt are all real.
         for file in checked.inputs.unchanged:
@@ -191,8 +189,6 @@ def _read_and_check(
     reader = InputReader(lake, loaded, fetched, folder, options)
     reader.read(sources, on_progress)
     inputs = reader.inputs
-    # Parse MQ's records, and skip the puts that the lake has. `opens` are the MQOPENs that the
-    # traces leave open.
     notes, opens = _parse_records(lake, inputs, options, on_progress)
     reader.move_to_driver_if_needed()
     records = _deduplicate(lake, inputs.in_memory, options, notes, opens)
@@ -208,7 +204,7 @@ def _read_and_check(
             surveys[table.load_id] = survey_senders(puts.frame)
         table.times = period_of(surveys[table.load_id])
 
-    usable = [file for file in inputs.files if file.is_usable]
+    usable = inputs.usable
     if inputs.files and not usable:
         _skip_unusable_or_raise(inputs, problems, options)
     if options.strict:
@@ -323,7 +319,6 @@ def _store(
 def _note_changed_values_of(
     lake: Lake, files: Sequence[LoadFile], options: FileOptions
 ) -> list[LoadWarning]:
-    """Return the warnings about the files' repeated puts whose values differ from stored ones."""
     warnings: list[LoadWarning] = []
     for file in files:
         warnings += note_changed_values(lake, file, options.kept_types)
@@ -348,7 +343,6 @@ def _summarize(
     *,
     is_written: bool,
 ) -> LoadSummary:
-    """Describe a load, without the rows that stay on the executors."""
     inputs = checked.inputs
     known_names = [file.name for file in inputs.known]
     times = pa.compute.min_max(new.messages.rows[c.PUT_TIME]).as_py()
@@ -398,9 +392,7 @@ def _prepare_large(
     """Separate the executors' puts that the lake already has, and give the others their put_seq."""
     first_file = files[0]
     puts = puts_of(files) if first_file.remote else first_file.frames[MESSAGES.name].frame
-    # In a table of MQI calls, a put whose handle an earlier load closed gets a new open_id.
-    if first_file.has_calls:
-        puts = with_earlier_closes(lake, puts, first_file.load_id)
+    puts = with_earlier_closes(lake, first_file, puts)
     # The rows of several files already have their own load IDs.
     load_id = first_file.load_id if len(files) == 1 else ""
     earlier_loads = [earlier_id for file in files for earlier_id in file.part.earlier_loads]
@@ -438,7 +430,6 @@ def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
 def _with_large_counts(
     summary: LoadSummary, files: Sequence[LoadFile], new: NewPuts
 ) -> LoadSummary:
-    """Add the puts that Spark has written for some files to a summary."""
     times = list(filter(None, (summary.first, summary.last, *(period_of(new.senders) or ()))))
     added = sum(file.counts.get(MESSAGES.name, 0) for file in files)
     skipped = sum(file.repeated + file.loaded_before for file in files)
@@ -521,7 +512,6 @@ class _NewRows:
 
     @property
     def has_rows(self) -> bool:
-        """Whether this `clwl load` has any new file or generated messages to store."""
         return bool(self.files or self.synthetic.counts)
 
 
@@ -548,7 +538,6 @@ def _prepare_rows(
     no_messages = MESSAGES.arrow(MESSAGES.names).empty_table()
     messages = _number_messages(lake, [tables.get(MESSAGES.name, no_messages), generated])
     tables[MESSAGES.name] = messages.rows
-    # Give each destination that MQ recorded the put_seq of its message.
     # `messages.put_seq` has the numbers of all files' messages, one file after the other.
     first_message = 0
     for file in files:
@@ -624,12 +613,9 @@ def _deduplicate(
 
     This also links each put of a receiving channel to the application's put that caused it, and
     applies the MQCLOSEs of earlier files. Nothing is written.
-
-    `notes` and `opens` are the results of `_parse_records`, and are passed on in the result.
     """
     repeats = 0 if options.keep_repeated else skip_repeats(lake, files)
     links, corrections = link_files(lake, files)
-    # A killed attempt at a file may have stored some of its rows already.
     for file in files:
         file.drop_written_tables()
     assign_load_ids(files)
@@ -701,7 +687,6 @@ def check_strictly(inputs: Inputs) -> None:
 
 
 def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
-    """Concatenate Arrow tables of messages, and fill in put_seq after the highest stored one."""
     rows = pa.concat_tables(messages)
     qmgrs = sorted(set(rows[c.QMGR].unique().to_pylist()))
     # If every message has a put_seq, the stored puts with lower numbers need not be read.
@@ -715,7 +700,6 @@ def _number_messages(lake: Lake, messages: Sequence[pa.Table]) -> NumberedPuts:
 
 
 def _concat_rows_by_table(files: Sequence[LoadFile]) -> dict[str, pa.Table]:
-    """Concatenate the rows of all input files, by the lake table that they go to."""
     parts: dict[str, list[pa.Table]] = {}
     for file in files:
         for name, rows in file.rows.items():

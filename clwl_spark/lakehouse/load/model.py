@@ -1,8 +1,5 @@
 """The options of a load, and the rows, rejects and warnings that each file produces.
 
-A load's doubts are rows for `load_problems`, which say that some puts may count twice, be missing
-or have a wrong time. A "large" table is one whose rows stay on Spark's executors.
-
 Source: CONTRACT, `clwl load`.
 """
 
@@ -360,11 +357,7 @@ class LoadFile:
             self.message_of[routes] = np.where(still_has_message, kept_so_far[old_index] - 1, -1)
 
     def note_repeats(self, messages: pa.Table, copies: NDArray[np.int64]) -> None:
-        """Add the messages that repeat stored puts to the file's rows for `repeated_puts`.
-
-        `copies` has a number for each message: 0 if it is new, and otherwise how often the file has
-        that put.
-        """
+        """Add the messages that repeat stored puts to the file's rows for `repeated_puts`."""
         if copies.any():
             rows = rows_where(messages.append_column(COPIES, pa.array(copies)), copies > 0)
             earlier = self.rows.get(REPEATED_PUTS.name, rows.slice(0, 0))
@@ -375,7 +368,6 @@ class LoadFile:
 
         If any row is outside the bounds, the file is recorded as only partly loaded.
         """
-        # `bounds.name` is empty if the user has set no bounds.
         if not (bounds.name or self.part.earlier):
             return
         kept_indices: dict[str, NDArray[np.int64]] = {}

@@ -122,7 +122,6 @@ def spool_tables(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
 
 def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
     """Filter an Arrow table by a mask into a memory-mapped temporary file, to save memory."""
-    # Nothing is filtered out, so no copy is needed.
     if mask.all():
         return rows
     parts = (
@@ -195,7 +194,6 @@ def index_slices(size: int) -> Iterator[slice]:
 
 
 def count_slices(size: int) -> int:
-    """Return how many slices of 65,536 rows it takes to cover `size` rows."""
     return -(-size // SLICE)
 
 
@@ -230,7 +228,6 @@ class Gatherer:
 
 
 def indices_of_duplicates(values: Longs) -> Longs:
-    """Return the indices of all values that occur more than once."""
     ordered = scratch_array(len(values))
     for part in index_slices(len(values)):
         ordered[part] = values[part]

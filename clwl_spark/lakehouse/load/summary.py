@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.load.model import LoadFile, LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.mq.read.records import PassedOver
+from clwl_spark.rows import optional_json, without_empty
 from clwl_spark.tables.puts.mapping import FieldMapping
 from clwl_spark.tables.timestamps import optional_timestamp
 
@@ -125,6 +126,7 @@ class LoadSummary:
             "counters_read_once": self.read_once,
             "counters_restarted": self.restarted,
             "written": self.written,
-            **({"feed": self.feed.to_json()} if self.feed else {}),
-            **({"event_snapshots": self.event_snapshots} if self.event_snapshots else {}),
+            **without_empty(
+                {"feed": optional_json(self.feed), "event_snapshots": self.event_snapshots}
+            ),
         }

@@ -49,6 +49,7 @@ from clwl_spark.lakehouse.runs.staleness import changing_messages, stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, TimeRanges
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.spark.frames import frame_from_rows
@@ -219,7 +220,7 @@ def _plan_removal(lake: Lake, load_ids: Sequence[str], heirs: Mapping[str, str])
     totals = messages.agg(F.count(F.lit(1)), F.min(F.unix_micros(c.PUT_TIME)))
     ((count, first_time),) = totals.collect()
 
-    without_heir = [load_id for load_id in load_ids if load_id not in heirs]
+    without_heir = other_than(load_ids, *heirs)
     # An heir takes all messages of its load. Any other message stays only if another load supplied
     # it.
     messages_without_heir = lake.read_or_empty(MESSAGES.name, loading.LOAD_ID, without_heir)
@@ -302,7 +303,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
     # Each load of a growing file continues the one before, so exactly one is not continued.
     continued = {load[loading.CONTINUES] for load in by_name}
     last_loads = {load[loading.LOAD_ID] for load in by_name} - continued
-    if not (len(last_loads) == 1):
+    if len(last_loads) != 1:
         raise _no_single_load(f"'{target}' does not identify one load", by_name)
     return by_name
 
@@ -351,7 +352,6 @@ def _file_hashes(path: Path, sizes: set[int]) -> Iterator[tuple[str, int, set[st
 
 
 def _describe_loads(rows: Sequence[Row]) -> str:
-    """Describe the newest few loads by ID, file and time, for an error message."""
     times = {
         (load[loading.LOAD_ID], load[loading.FILE]): load[c.LOADED_AT] or datetime.now(UTC)
         for load in rows
@@ -462,7 +462,7 @@ def _supplied_by_others(
     is_of_other_load = ~F.coalesce(F.col(loading.LOAD_ID).isin(*load_ids), F.lit(False))
     # A rewritten file also repeats puts without an ID, and a join would not match their nulls.
     any_id = {"any_id": F.coalesce(c.MESSAGE_ID, F.lit(b""))}
-    put_key = [*(name for name in IDENTITY if name != c.MESSAGE_ID), *any_id]
+    put_key = [*other_than(IDENTITY, c.MESSAGE_ID), *any_id]
     leaving = leaving.withColumns(any_id)
     # Find the other loads' rows for the same puts: those that they skipped, and their own messages.
     repeats, remaining = (
@@ -490,8 +490,6 @@ def _missing_copies(
 
     If another load has a put three times, and one such message is `remaining`, two repeats are
     chosen. The column `copy` numbers them from 1 for each put.
-
-    The columns `put_key` identify a put, and COPIES is how often a repeat's own load has that put.
     """
     load_times = lake.read(LOADS.name).groupBy(loading.LOAD_ID)
     loads = load_times.agg(F.min(c.LOADED_AT).alias(c.LOADED_AT))
@@ -522,8 +520,7 @@ def _as_replacements(missing: DataFrame, leaving: DataFrame, put_key: list[str])
     put_seq = F.coalesce(F.when(old_put_seq < PREFIXED, F.col(c.PUT_SEQ)), old_put_seq)
     replacements = missing.join(slots, [*put_key, "copy"]).withColumn(c.PUT_SEQ, put_seq)
     # The recorded route includes other loads' sightings, so it stays.
-    columns = [name for name in MESSAGES.names if name != c.RECORDED_ROUTE]
-    return replacements.select(*columns, *_OLD.values())
+    return replacements.select(*other_than(MESSAGES.names, c.RECORDED_ROUTE), *_OLD.values())
 
 
 def _with_own_values(
@@ -534,8 +531,6 @@ def _with_own_values(
     Two puts without a message ID are different puts if these values differ, so one must not replace
     the other. A column is used only if every DataFrame with that `put_key` has a value in it. The
     text is the same for all puts that have an ID.
-
-    `kept` has an expression for each of the user's columns (--keep-columns).
     """
     marked = [part.withColumn("part", F.lit(index)) for index, part in enumerate(parts)]
     rows = reduce(lambda rows, more: rows.unionByName(more, allowMissingColumns=True), marked)
@@ -553,9 +548,6 @@ def _remove_rows(
     """Delete the stored messages and observed destinations that have these load IDs.
 
     Those that another loaded file also supplied are first reassigned to it.
-
-    `staying` has the rows that replace the messages which another load supplied too; None means
-    that there are none. `heirs` maps a leaving load to its heir.
     """
     tables = [table for table in _UNLOADED if lake.exists(table.name)]
     # Another program may have created `messages` without its optional columns.
@@ -592,11 +584,7 @@ def hand_over(lake: Lake, leaving: DataFrame, ids: Sequence[str], times: TimeRan
 
 
 def _reassign(lake: Lake, staying: DataFrame, times: TimeRanges) -> None:
-    """Overwrite the leaving messages with their replacements, and move their routes along.
-
-    `staying` has the new values, and the put_seq and load ID of the stored message in the _OLD
-    columns. Only the put times within `times` are changed.
-    """
+    """Overwrite the leaving messages with their replacements, and move their routes along."""
     routes = staying.select(*IDENTITY, *_OLD, *_OLD.values())
     lake.update(OBSERVED_ROUTES.name, routes, _SAME_PUT_AND_LOAD, times)
     lake.update(MESSAGES.name, staying, _SAME_PUT_AND_LOAD | _OLD, times)

@@ -109,7 +109,6 @@ def old_checkpoints(lake: Lake, keep: timedelta) -> list[Path]:
 
 
 def _router_ids(lake: Lake) -> set[str]:
-    """Return the IDs in `runs` after which the lake's Spark checkpoints are named."""
     return set(lake.in_memory(RUNS.name)["router_id"].to_pylist())
 
 

@@ -129,7 +129,6 @@ def _record_expiry(lake: Lake, before: datetime) -> None:
 
 
 def _rows_before(lake: Lake, table: str, before: datetime) -> DataFrame:
-    """Return a table's rows that belong to messages put before a time."""
     return lake.read(table).where(F.col(_EXPIRED_BY[table]) < F.lit(before))
 
 

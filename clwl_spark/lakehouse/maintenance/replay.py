@@ -181,7 +181,6 @@ def replay_outcomes(
 
 
 def _rows_by_sender(outcomes: Outcomes, choices: "AnswerChoices") -> list[NDArray[np.int64]]:
-    """Return the row numbers of each queue manager's outcomes, in the order of the plans' qmgrs."""
     sender = choices.sender[outcomes.answer]
     rows = np.argsort(sender, kind="stable")
     starts = np.searchsorted(sender[rows], np.arange(len(choices.plans.qmgrs) + 1))
@@ -204,7 +203,6 @@ def _batch_of_each(
 
 
 def _are_known(batch_ids: NDArray[np.int64], batches: Mapping[int, Resets]) -> bool:
-    """Return whether `batches` has all these IDs. It never has NOT_KNOWN."""
     return set(np.unique(batch_ids).tolist()) <= batches.keys()
 
 

@@ -64,6 +64,7 @@ from clwl_spark.lakehouse.store.local_reads import read_selected
 from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.replay import NONE_MADE
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.vocabulary import Bind, End, ObjectType
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import empty_bytes
@@ -453,7 +454,6 @@ def _resets_by_batch(
 
 
 def _differences(qmgr: str, stored: RoutingState, rebuilt: RoutingState) -> Iterator[StateMismatch]:
-    """Yield where two routing states differ, except in bindings."""
     numbers = (
         ("counter", stored.counter, rebuilt.counter),
         ("highest_put_seq", stored.highest_put_seq, rebuilt.highest_put_seq),
@@ -485,7 +485,6 @@ def _balance_differences(
 
 
 def _history_differences(lake: Lake, stored: Mapping[str, RoutingState]) -> Iterator[StateMismatch]:
-    """Yield where `balance_history` differs from the stored states."""
     history: dict[str, dict[tuple[str, str], tuple[int, int]]] = defaultdict(dict)
     for qmgr, dest_qmgr, channel, number, factor in as_tuples(lake.in_memory(BALANCE_HISTORY.name)):
         history[qmgr][dest_qmgr, channel] = (number, factor)
@@ -803,9 +802,7 @@ def _outcomes_sharing_a_put_seq(outcomes: Outcomes) -> pa.Table:
 
 
 _MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
-_COPIED: Final = [
-    name for name in HOPS.names if name in OUTCOMES.names and name not in (c.BOUND, c.RUN_ID)
-]
+_COPIED: Final = other_than(among(HOPS.names, OUTCOMES.names), c.BOUND, c.RUN_ID)
 
 
 def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:

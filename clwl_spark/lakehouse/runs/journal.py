@@ -267,7 +267,6 @@ def record_reported(lake: Lake, changes: Changes, causes: Collection[str] | None
 
 
 def _first_puts(runs: Sequence[Row]) -> list[datetime]:
-    """Return the oldest put time of each run that has outcomes."""
     # A run without put times can have routed any put.
     return [run[OLDEST_PUT_TIME] or _BEGINNING for run in runs if run["outcomes"]]
 
@@ -300,7 +299,6 @@ def _entries(lake: Lake) -> list[Row]:
 
 
 def _append(lake: Lake, entry: Row) -> None:
-    """Add an entry to the journal, with the next ID and the current time."""
     entry_id = 1 + max(lake.in_memory(JOB_JOURNAL.name)["entry_id"].to_pylist(), default=0)
     row = {**entry, "entry_id": entry_id, "recorded_at": datetime.now(UTC)}
     lake.append(JOB_JOURNAL.name, pa.Table.from_pylist([row], lake.arrow_schema(JOB_JOURNAL.name)))

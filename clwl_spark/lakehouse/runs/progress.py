@@ -162,7 +162,6 @@ def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
 
 
 def _checkpoint_offsets(lake: Lake, run: Run) -> Offsets:
-    """Return a reader of the offsets in a routing run's Spark streaming checkpoint."""
     return Offsets(
         join_path(lake.checkpoint_root, run.checkpoint),
         lake.backend.session_for(lake.checkpoint_root),
@@ -398,7 +397,6 @@ def _lacks_rows(lake: Lake, table: str) -> bool:
 
 
 def _rows_written(lake: Lake, table: str, before: float = math.inf) -> int:
-    """Sum the rows that the batches before some batch have written to a table."""
     column = _COUNTED[table]
     runs = finished_runs(lake, column)
     return sum(run[column] or 0 for run in runs if run[BATCH] < before)

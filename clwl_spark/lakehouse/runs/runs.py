@@ -240,7 +240,6 @@ def _recorded_end(lake: Lake, run: Run) -> IntakeMark | None:
 
 
 def _find_rows(lake: Lake, run: Run) -> list[Row]:
-    """Return a run's row of `runs`, as a list that is empty if there is none."""
     return lake.rows(RUNS.name, c.RUN_ID, [run.run_id])
 
 

@@ -156,7 +156,6 @@ def state_rows(lake: Lake, batch_id: int, states: Mapping[str, bytes]) -> pa.Tab
 
 
 def _build_state_rows(batch_id: int, states: Mapping[str, bytes]) -> pa.Table:
-    """Build `router_memory` rows from serialized routing states, also in Spark's workers."""
     rows = [(qmgr, batch_id, SENDER_STATE_VERSION, states[qmgr]) for qmgr in sorted(states)]
     return table_from_tuples(rows, ROUTER_MEMORY.arrow(ROUTER_MEMORY.names))
 

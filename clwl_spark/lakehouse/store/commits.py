@@ -165,7 +165,6 @@ def _enforce_not_null(folder: str, delta: DeltaTable, files: Sequence[DataFile])
 
 
 def _columns_with_null(paths: Sequence[str], columns: Sequence[str]) -> Iterator[str]:
-    """Yield the columns that a Parquet file has a null in. One that it lacks is read as nulls."""
     for path in paths:
         with parquet_file(path) as parquet:
             for batch in parquet.iter_batches(columns=columns):

@@ -155,7 +155,6 @@ def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
 
 
 def _comparable(properties: Mapping[str, str], ignoring: Container[str]) -> dict[str, str]:
-    """Return table properties without the ignored ones, and without spaces in their values."""
     return {
         name: text.replace(" ", "") for name, text in properties.items() if name not in ignoring
     }
@@ -251,7 +250,6 @@ def _is_blank(folder: Path) -> bool:
 
 
 def _first_commit(table: Table) -> list[dict[str, Any]]:
-    """Return the Delta log actions of the commit that creates a table."""
     now = time.time_ns() // 1_000_000
     configuration = declared_properties(table)
     parameters = {
@@ -293,7 +291,6 @@ def _protocol(table: Table) -> dict[str, Any]:
 
 
 def _sql_literal(value: str | int) -> str:
-    """Return a number or a string as a literal in Spark's SQL."""
     if isinstance(value, int):
         return str(value)
     if _SAFE_IN_QUOTES.fullmatch(value):

@@ -92,7 +92,6 @@ def commit_info(actions: Actions) -> CommitInfo:
 
 
 def _actions_of_kind(actions: Actions, kind: str) -> Iterator[dict[str, Any]]:
-    """Yield the fields of each of a commit's actions of one kind, such as "add" or "txn"."""
     return (action[kind] for action in actions if kind in action)
 
 
@@ -324,7 +323,6 @@ class Offsets:
         return bool(read_small_files(self.spark, file, "path"))
 
     def _batch_numbers(self, part: str) -> list[int]:
-        """Return the sorted micro-batch numbers in a checkpoint's `offsets` or `commits`."""
         folder = join_path(self.folder, part)
         if self.spark is None:
             names = [file.name for file in list_files(folder)]

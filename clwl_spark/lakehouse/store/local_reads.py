@@ -352,7 +352,6 @@ def is_only_appended(folder: str) -> bool:
 
 
 def _removes_or_moves_rows(action: Mapping[str, Any]) -> bool:
-    """Return whether a log action removes a file, or adds one with rows that are not new."""
     return "remove" in action or ("add" in action and not action["add"]["dataChange"])
 
 
@@ -387,7 +386,6 @@ def newest_version(folder: str) -> int | None:
 
 
 def _paths(folder: str, files: pa.Table) -> list[str]:
-    """Return the full paths of some rows of `add_actions`."""
     return [join_path(folder, name) for name in files["name"].to_pylist()]
 
 
@@ -483,7 +481,6 @@ def _is_inlined(spark: SparkSession, table: DeltaTable, files: pa.Table, types: 
 
 
 def _read_all_rows(table: DeltaTable) -> pa.Table:
-    """Read a whole Delta table into Arrow, from the cache if it is small."""
     cached = cached_rows(table)
     return arrow_dataset(table).to_table() if cached is None else cached
 

@@ -315,7 +315,6 @@ def merge_rows(
 
 
 def _same_key(table: Table) -> str:
-    """Return the SQL condition that a MERGE's target row `t` has the key of its source row `s`."""
     return " AND ".join(f"t.{key} = s.{key}" for key in table.keys)
 
 
@@ -430,7 +429,6 @@ def set_properties(folder: str, properties: Mapping[str, str]) -> None:
 
 
 def _alter_table(folder: str, method: Callable[..., None], argument: object) -> None:
-    """Alter a Delta table with a method of delta-rs' `TableAlterer`, retrying on conflicts."""
 
     def alter(delta: DeltaTable, options: CommitOptions) -> None:
         method(delta.alter, argument, **options)
@@ -548,7 +546,6 @@ def _is_as_declared(
 
 
 def _columns_without_comments(schema_json: str, ignoring: Container[str]) -> dict[str, object]:
-    """Return each column's type, nullability and metadata, by name."""
     columns = {}
     for field in json.loads(schema_json)["fields"]:
         if field["name"] not in ignoring:

@@ -53,6 +53,7 @@ from clwl_spark.lakehouse.store.protocol import (
     unknown_features,
 )
 from clwl_spark.lakehouse.store.retention import LOG_RETENTION, effective_retention
+from clwl_spark.mq.text.lists import among
 from clwl_spark.spark.filesystem.files import (
     FileEntry,
     copy_into,
@@ -316,7 +317,6 @@ def _write_temporary_table(scratch: Path, rows: pa.RecordBatchReader, like: Delt
 
 
 def _path_or_bytes(file: str) -> str | pa.Buffer:
-    """Return a local file's path, or the downloaded bytes of an object store's file."""
     if not is_store(file):
         return file
     with explaining_store_errors(file), parquet_source(file) as source:
@@ -339,7 +339,7 @@ def _read_batches(
                     "table's column"
                 )
         # Other columns are left out, as readers do: with the change data feed, files have some.
-        names_to_read = [name for name in schema.names if name in present]
+        names_to_read = among(schema.names, present)
         for batch in parquet.iter_batches(_BATCH_ROWS, columns=names_to_read):
             # A column that the file lacks has its partition value, or else null.
             columns = [
@@ -354,7 +354,6 @@ def _read_batches(
 
 
 def _copy_into_table(scratch: Path, folder: str, add: File) -> AddAction:
-    """Copy a file of a temporary table into a table's folder, and return its add action."""
     # The file may be in a partition's folder. Delta needs none, as the log has the values.
     name = posixpath.basename(add["path"])
     copy_into(folder, next(scratch.rglob(name)))
@@ -509,7 +508,6 @@ def _files_before_checkpoint(
 
 
 def _version_of(log_file: FileEntry) -> int:
-    """Return the table version that starts the name of a commit, checkpoint or checksum file."""
     digits, _, _ = log_file.name.partition(".")
     return int(digits)
 

@@ -297,7 +297,6 @@ def open_mirror(lake: TableNames, table: str) -> Mirror | None:
 
 
 def _table_folder(spark: SparkSession, location: str) -> _TableFolder:
-    """Return the session's `_TableFolder` for a location, which is created on first use."""
     # A copy of a session shares the mirrors of the session that it was made from.
     folders = _FOLDERS.setdefault(origin_of(spark), {})
     folder = folders.get(location)

@@ -368,7 +368,6 @@ def _file_conditions(files: pa.Table, partition_fields: Sequence[pa.Field]) -> l
 
 
 def _file_system(table: DeltaTable) -> FileSystem:
-    """Return an Arrow file system whose root is the table's folder."""
     uri = table.table_uri
     if not is_store(uri):
         folder = unquote(uri.removeprefix("file://"))

@@ -293,7 +293,6 @@ def _transaction_options(transaction: Transaction | None) -> dict[str, str]:
 
 
 def _table_writer(table: Table, frame: DataFrame, mode: str) -> DataFrameWriter:
-    """Return a Delta writer for the table's declared columns of a frame."""
     # Selecting takes several calls to the JVM for each column.
     is_as_declared = frame.columns == list(table.names)
     declared = frame if is_as_declared else frame.select(*table.names)
@@ -399,7 +398,6 @@ def explaining_ddl_errors(lake: TableNames, table: str) -> Iterator[None]:
 
 
 def _error_summary(error: Exception) -> str:
-    """Return the first line of a Spark error that is not Py4J's preamble."""
     for raw_line in str(error).splitlines():
         line = raw_line.strip()
         if line and not line.startswith("An error occurred while calling"):

@@ -17,6 +17,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
@@ -137,5 +138,5 @@ def _changed_rows(table: Table, changes: pa.Table, line: Iterable[StoredChange])
         # The key and the values are stored as JSON. The values are null if the row was deleted.
         validity = {_ROOT: patch.root, _FIRST: patch.place, _END: end, _GONE: values is None}
         rows.append(parse_changed_row(table, row_key, values) | validity)
-    table_fields = table.arrow([name for name in table.names if name != c.SNAPSHOT_ID])
+    table_fields = table.arrow(other_than(table.names, c.SNAPSHOT_ID))
     return pa.Table.from_pylist(rows, pa.schema([*table_fields, *_VALIDITY_FIELDS]))

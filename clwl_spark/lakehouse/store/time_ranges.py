@@ -138,7 +138,6 @@ class TimeRanges:
 
 
 def _range_sql(start: int, end: int) -> str:
-    """Return the condition that put_time is in a range, and not null."""
     bounds = []
     if start > FIRST:
         bounds.append(f"{c.PUT_TIME} >= {time_literal(start)}")

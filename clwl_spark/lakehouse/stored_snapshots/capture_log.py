@@ -75,7 +75,6 @@ class QmgrCapture:
 
     @classmethod
     def of(cls, row: Row) -> Self:
-        """Convert a stored row."""
         values = row | {"state": CaptureState(row["state"])}
         del values[c.SNAPSHOT_ID]
         return cls(**values)
@@ -128,7 +127,6 @@ class QmgrCapture:
         return f"{problem}, so its definitions are those of {time} ({age} old)"
 
     def to_json(self) -> Row:
-        """Return an item of the key `captures`."""
         return {
             "qmgr": self.qmgr,
             "state": self.state.value,

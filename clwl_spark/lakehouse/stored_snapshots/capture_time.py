@@ -49,7 +49,6 @@ def files_time(sources: Sources, zone: tzinfo | None, *, by_offsets: bool = True
         zone: the zone that the user has stated, if any.
         by_offsets: read each dump's header in the zone that its status shows.
     """
-    # `zones` has the possible zones by queue manager. OTHER_QMGRS stands for all of them.
     zones = find_clocks(sources, zone).zones if by_offsets else {OTHER_QMGRS: (zone or UTC,)}
     by_content = _latest_stated(sources, zones)
     by_path = _dated_by_path(sources, zone)
@@ -87,8 +86,7 @@ def usable_start(
     now = datetime.now(UTC)
     if start is None:
         return Start(now, "which is now, because the input states no capture time")
-    conflict = _conflict_of(start, now, earlier, base)
-    if conflict:
+    if conflict := _conflict_of(start, now, earlier, base):
         captured = format_timestamp(start.time)
         return Start(now, f"which is now, because the files' time {captured} {conflict}")
     return start
@@ -127,10 +125,7 @@ def capture_name(sources: Sources, zone: tzinfo | None) -> str:
 
 
 def _latest_stated(sources: Sources, zones: Mapping[str, Zones]) -> Start | None:
-    """Return the latest time that any file states, even one that is skipped as unchanged.
-
-    `zones` has each queue manager's possible time zones, the likeliest first.
-    """
+    """Return the latest time that any file states, even one that is skipped as unchanged."""
     starts = []
 
     def search(text: str, name: str) -> None:
@@ -148,7 +143,6 @@ def _latest_stated(sources: Sources, zones: Mapping[str, Zones]) -> Start | None
 
 def _timestamps(text: str) -> Iterator[tuple[str, str]]:
     """Yield (qmgr, time) of dmpmqcfg headers, replies saved by `clwl collect` and comment lines."""
-    # OTHER_QMGRS stands in for the queue manager if the text does not name one.
     for dump in find_dumps(text):
         yield next(iter(dump.qmgrs), OTHER_QMGRS), dump.generated
     for stamp in (*COLLECTED.findall(text), *HEADING.findall(text)):

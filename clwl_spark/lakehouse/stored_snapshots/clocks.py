@@ -126,7 +126,6 @@ class _ClockEvidence:
         self._add_stamps(text, name, dumps)
 
     def _add_dump(self, dump: Dump) -> None:
-        """Note a dump's platform, whether another machine took it, and the time in its header."""
         if _ZOS_DUMP.search(dump.text):
             self.zos_qmgrs.update(dump.qmgrs)
         if _REMOTE_OPTION.search(dump.command):
@@ -137,16 +136,11 @@ class _ClockEvidence:
                 self.headers[qmgr] = max(header, self.headers.get(qmgr, header))
 
     def _add_stamps(self, text: str, name: str, dumps: Collection[Dump]) -> None:
-        """Note a file's stamps for the queue managers of its runmqsc sessions and dumps.
-
-        If it has none, its name stands for the queue manager.
-        """
+        """Note a file's stamps for the queue managers of its runmqsc sessions and dumps."""
         stamps = _absolute_stamps(text)
         if not stamps:
             return
-        named_qmgrs = set(_SESSION.findall(text))
-        for dump in dumps:
-            named_qmgrs.update(dump.qmgrs)
+        named_qmgrs = set(_SESSION.findall(text)).union(*(dump.qmgrs for dump in dumps))
         for qmgr in named_qmgrs or [PurePath(name).stem]:
             self.stamps[qmgr] += stamps
 
@@ -180,9 +174,6 @@ def _without_stated_zone(offsets_by_qmgr: Mapping[str, set[timedelta]]) -> dict[
 
     The offset that its files show is the likeliest. It is not certain, because another machine may
     have taken the dump, so the easternmost and the westernmost zone are listed too.
-
-    `offsets_by_qmgr` has the offsets that fit each one's header and stamps. Only a single one
-    counts.
     """
     likeliest = {
         qmgr: timezone(min(offsets))

@@ -85,15 +85,14 @@ class FactTimes:
 
     def write(self, lake: Lake, snapshot_id: str) -> None:
         """Add these times to the stored ones. Do this before the snapshot, in case of a kill."""
-        # Without zones and without an older status, there is nothing to record.
         if self.zones is None and not self.statuses:
             return
         # Where both have an entry, the new one wins. But the zones that the user stated earlier are
         # not replaced by those of an ingest without a stated zone.
         stored = self.read(lake, snapshot_id)
-        weaker, stronger = (
-            (self, stored) if stored.time_zone and not self.time_zone else (stored, self)
-        )
+        weaker, stronger = stored, self
+        if stored.time_zone and not self.time_zone:
+            weaker, stronger = self, stored
 
         zones = None
         if self.zones is not None or stored.zones is not None:

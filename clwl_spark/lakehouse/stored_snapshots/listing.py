@@ -60,7 +60,6 @@ class SnapshotEntry:
     replaced_by: str | None = None
 
     def to_json(self) -> dict[str, Any]:
-        """Return one snapshot's status, source and row counts for `clwl snapshots --json`."""
         return {
             "snapshot_id": self.snapshot_id,
             "valid_from": optional_timestamp(self.valid_from),
@@ -168,7 +167,6 @@ class UncheckedSnapshotError(LakeStateError):
 
     @classmethod
     def of(cls, lake: TableSource, names: Sequence[str]) -> "UncheckedSnapshotError":
-        """Build the error that routing needs snapshots which were never validated."""
         return cls(
             f"the quality gates have not checked snapshot(s) {first_names(names)} in lake "
             f"{lake.root}, so no message was routed with them. Run `clwl validate` first"
@@ -236,8 +234,7 @@ def usable_snapshots(lake: TableSource, *, only_checked: bool) -> tuple[Snapshot
     # In this order, because `validate` quarantines a snapshot before it records the results.
     checked = checked_snapshots(lake)
     catalog = snapshot_catalog(lake)
-    unchecked = unchecked_among(catalog, checked)
-    if unchecked:
+    if unchecked := unchecked_among(catalog, checked):
         raise UncheckedSnapshotError.of(lake, unchecked)
     return catalog.refs
 
@@ -271,10 +268,7 @@ def omitted_hash(names: Sequence[str]) -> str | None:
 
 
 def omits_start_of(row: Mapping[str, Any], names: Sequence[str]) -> bool:
-    """Return whether `names` begins with the snapshot names that a row of `runs` omits.
-
-    The row stores only their number and hash, so those are compared.
-    """
+    """Return whether `names` begins with the snapshot names that a row of `runs` omits."""
     omitted_count = row[OMITTED_SNAPSHOTS] or 0
     return bool(omitted_hash(names[:omitted_count]) == row[OMITTED_HASH])
 

@@ -24,7 +24,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import SMALL_ROWS
 from clwl_spark.lakehouse.stored_snapshots.listing import automatic_patches
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import Row, without_nulls
+from clwl_spark.rows import Row, without_keys, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import stored_values
 from clwl_spark.snapshots.inspection import (
@@ -121,8 +121,7 @@ def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
     if not snapshot_ids:
         return
     require_no_timeline(lake, snapshot_ids)
-    used = first_used(lake, snapshot_ids)
-    if used:
+    if used := first_used(lake, snapshot_ids):
         raise LakeStateError(
             f"snapshot '{used}' in {lake.root} cannot be changed, because messages were already "
             "routed with it; nothing was written. Store the change under a new snapshot name. "
@@ -138,7 +137,6 @@ def first_used(lake: Lake, snapshot_ids: frozenset[str]) -> str | None:
     the round robin at its start or end are recorded (SEMANTICS P21).
     """
     ids = sorted(snapshot_ids)
-    # These are the (table, column) pairs in which routing names the snapshots that it uses.
     references = [(ROUTE_PLANS.name, c.SNAPSHOT_ID)]
     other_references = [(table, column) for table, column in _ALSO_USED_IN if lake.exists(table)]
     # The table `hops` is large, so it is not searched for snapshots that do not exist yet.
@@ -259,16 +257,14 @@ def _write_heads(lake: Lake, heads: _Heads, snapshot_ids: set[str]) -> None:
     if not snapshot_ids:
         return
     now = datetime.now(UTC)
-    rows = []
-    for snapshot_id in sorted(snapshot_ids):
-        head = heads[snapshot_id]
-        loaded_at = head[c.LOADED_AT] or now
-        rows.append(head | {c.LOADED_AT: loaded_at})
+    rows = [
+        heads[name] | {c.LOADED_AT: heads[name][c.LOADED_AT] or now}
+        for name in sorted(snapshot_ids)
+    ]
     lake.replace(SNAPSHOTS.name, _as_head_table(lake, rows), c.SNAPSHOT_ID, snapshot_ids)
 
 
 def _as_head_table(lake: Lake, heads: Sequence[Row]) -> pa.Table:
-    """Convert heads to Arrow. The columns that they lack are null."""
     return pa.Table.from_pylist(list(heads), lake.declared_schema(SNAPSHOTS.name))
 
 
@@ -289,7 +285,7 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
         )
     snapshots = tables[SNAPSHOTS.name]
     ids = _collect_snapshot_ids(conform_to_table(snapshots, SNAPSHOTS))
-    content = {name: frame for name, frame in tables.items() if name != SNAPSHOTS.name}
+    content = without_keys(tables, [SNAPSHOTS.name])
     inspection = inspect_snapshots(lake, ids, content)
     # This validates the heads, and gives them the table's columns and types.
     heads = inspect_all(lake, ids, {SNAPSHOTS.name: snapshots}).frames[SNAPSHOTS.name]
@@ -319,7 +315,6 @@ class SnapshotRow:
 
 
 def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
-    """Return a snapshot's row for table `snapshots` as a DataFrame, with a null `loaded_at`."""
     start = snapshot.valid_from
     head = {
         c.SNAPSHOT_ID: snapshot.snapshot_id,

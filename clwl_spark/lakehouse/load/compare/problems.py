@@ -145,7 +145,6 @@ class Problems:
         """Store the problems of a load's files.
 
         Call this before the rows are written, so that a kill cannot hide the problems.
-        `has_known_files` says that the load also found files that were already loaded.
         """
         load_times = RecordTimes.spanning(file.times for file in files)
         has_failed = not any(file.is_usable for file in files)
@@ -240,7 +239,6 @@ class Problems:
         return max(runs[NEWEST_PUT_TIME].drop_null().to_pylist(), default=None)
 
     def _problems_of(self, file: LoadFile) -> list[Row]:
-        """Return the stored problems of a file with this name and content."""
         return [
             row
             for row in self.stored
@@ -304,8 +302,7 @@ def _passed_on(overlap: Row, successors: Mapping[str, Sequence[str]]) -> Iterato
     """Yield copies of an overlap that name the loads which take over its puts.
 
     For example, the overlap says that load B repeats load A. If B is unloaded and C keeps its puts,
-    the copy says that C repeats A. `successors` maps each unloaded load to those that keep its
-    puts.
+    the copy says that C repeats A.
     """
     load_ids = successors.get(overlap[LOAD_ID], [overlap[LOAD_ID]])
     repeated_ids = successors.get(overlap[REPEATS], [overlap[REPEATS]])
@@ -333,7 +330,6 @@ def _overlap_rows(file: LoadFile) -> Iterator[Row]:
 
 
 def _rejection(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
-    """Return the kind, count and most frequent reason of some rejects, for `load_problems`."""
     reasons = Counter(reject.reason for reject in rejects)
     reason = max(reasons, key=reasons.__getitem__, default="")
     return {c.KIND: kind.value, ROWS: len(rejects), c.REASON: reason}
@@ -391,8 +387,6 @@ def _is_other_export(version: FileVersion, problem: Row, loads_of_puts: set[str]
 
     A corrected export would repeat the puts that the damaged file supplied. A file that repeats no
     put is a different export, so the problem remains.
-
-    `loads_of_puts` has the IDs of the loads that supplied messages.
     """
     # These problems were matched by content, not by name, so the file is certainly the same one.
     if problem[c.KIND] == LoadProblem.REPLACING or problem[LOAD_ID] in version.part.earlier_loads:

@@ -7,6 +7,7 @@ from clwl_spark.lakehouse.load.model import FileOptions, LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.rows import without_empty
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.tables import MESSAGES
 
@@ -36,7 +37,7 @@ def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadS
         late=loaded.late,
         trace=TraceNotes(repeated=loaded.repeated),
         written=not loaded.already_loaded,
-        unused={SOURCE: loaded.unused} if loaded.unused else {},
+        unused=without_empty({SOURCE: loaded.unused}),
         warnings=tuple(LoadWarning(SOURCE, 0, message) for message in loaded.warnings),
         reused=loaded.reused,
         renumbered=loaded.renumbered,

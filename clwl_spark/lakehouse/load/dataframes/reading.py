@@ -1,7 +1,7 @@
 """Read a user's DataFrame of puts as a file or a table is read, and identify it by its content.
 
 A Spark DataFrame is evaluated once, and its rows are not collected to the driver unless they are
-few. A `Batch`'s `content` is its fingerprint.
+few.
 """
 
 from collections.abc import Sequence
@@ -38,6 +38,7 @@ from clwl_spark.lakehouse.load.source_tables.catalog_tables import add_frame_put
 from clwl_spark.lakehouse.load.tabular.file_table import FileTable
 from clwl_spark.lakehouse.load.write.frames import SenderSurvey, period_of, survey_senders
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.intake.entrance import require_columns, stated_fields
 from clwl_spark.spark.conf import ONE_JOB_ROWS, tuned_for
 from clwl_spark.spark.frames import frame_from_arrow
@@ -133,7 +134,7 @@ def _convert(messages: Frame, options: FileOptions) -> LoadFile:
         rows = _evaluated(messages, {*fields.values(), *kept.values()})
         add_frame_puts(file, rows, options, has_versions=False)
     used = {*file.fields.values(), *kept.values()}
-    file.unused = [name for name in names if name not in used]
+    file.unused = other_than(names, *used)
     require_fields(options.kept, file.kept_types, file.unused)
     return file
 

@@ -1,8 +1,6 @@
 """A Spark job's own DataFrames: topology tables and messages in, outcomes out.
 
 Input is a Spark DataFrame of the lake's session, or a pandas DataFrame. `reading` converts puts.
-
-A DataFrame's "fingerprint" is a hash of its rows, by which a repeated load is recognized.
 """
 
 from collections.abc import Mapping, Sequence
@@ -64,7 +62,7 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     snapshot_frame,
 )
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.rows import json_list, only_keys, without_keys
+from clwl_spark.rows import json_list, only_keys, optional_json, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import checked_frames
 from clwl_spark.snapshots.in_memory import check_snapshot_name
@@ -141,7 +139,7 @@ class FrameLoadResult:
     def to_json(self) -> dict[str, Any]:
         """Return the result of loading a DataFrame of messages as a JSON object."""
         counts = without_keys(asdict(self), ["feed"])
-        return counts | ({"feed": self.feed.to_json()} if self.feed else {})
+        return counts | without_nulls({"feed": optional_json(self.feed)})
 
 
 @releasing()
@@ -242,7 +240,6 @@ def load_frame(
     Raises:
         InputError: a required column is missing, or all rows are invalid.
     """
-    # Each kept column that the lake already has takes its name and type from there.
     kept = with_stored_types(lake, kept)
     options = FileOptions(
         fields or {}, reading or ReadOptions(), keep_repeated=keep_repeated, kept=kept
@@ -267,14 +264,12 @@ def load_frame(
     # Closes are not part of the puts' fingerprint, which lakes store.
     if batch.closes is not None:
         store_added_closes(lake, load_id, batch.closes)
-    why = why_not_kept(kept)
-    if why:
+    if why := why_not_kept(kept):
         structlog.get_logger().warning("columns not kept", load_id=load_id, why=why)
     return FrameLoadResult(0, already_loaded=True, load_id=load_id, **findings)
 
 
 def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadResult:
-    """Write the puts and closes of a DataFrame that is not loaded yet."""
     load_id = batch.file.load_id
     count = sum(sender.rows for sender in batch.senders)
     lake.create([MESSAGES, LOADS])
@@ -287,11 +282,7 @@ def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadRes
         return _append_load(lake, NewPuts(), batch)
     # For few rows, Spark is faster with few tasks and without code generation.
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
-        # If it lists MQI calls, a put whose handle an earlier load closed gets a new open_id.
-        puts = (
-            with_earlier_closes(lake, batch.puts, load_id) if batch.file.has_calls else batch.puts
-        )
-        # Separate the puts that the lake already has, and give the others their put_seq.
+        puts = with_earlier_closes(lake, batch.file, batch.puts)
         new = prepare_new_puts(
             lake, puts, batch.senders, load_id, keep_repeated=options.keep_repeated
         )
@@ -302,7 +293,6 @@ def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadRes
 def _compare_with_lake(
     lake: Lake, batch: Batch, new: NewPuts, options: FileOptions
 ) -> tuple[str, ...]:
-    """Return the warnings about repeated puts whose values differ from the stored ones."""
     # The search needs the repeated puts, which are only in `new`.
     file = replace(batch.file, frames=dict(new.tables))
     warnings = [*file.warnings, *note_changed_values(lake, file, options.kept_types)]
@@ -350,7 +340,6 @@ def _append_load(lake: Lake, new: NewPuts, batch: Batch) -> FrameLoadResult:
 
 
 def _load_rows(new: NewPuts, batch: Batch, transaction_id: str) -> list[dict[str, Any]]:
-    """Return a DataFrame's rows for `loads`: one for each table that it has written."""
     first, last = batch.file.times or (None, None)
     load = {
         loading.CONTENT: batch.content,
@@ -403,7 +392,6 @@ def filter_by_load(lake: Lake, routed: DataFrame, load_id: str) -> DataFrame:
     Raises:
         UsageError: the load is unknown, or its messages do not carry its ID.
     """
-    # `load_frame` returns this ID for a DataFrame without rows.
     if load_id == _EMPTY_LOAD:
         return routed.limit(0)
     # The rows of a load without a transaction ID have no load ID.

@@ -137,10 +137,9 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
     for file in inputs.in_memory:
         file.apply_bounds(options.bounds)
         file.find_times()
-    # A put whose handle an earlier file or load closed gets a new open_id.
     apply_earlier_closes(lake, inputs.in_memory)
 
-    usable = [file for file in inputs.files if file.is_usable]
+    usable = inputs.usable
     return Delivery(
         period,
         _all_puts(lake, inputs),
@@ -155,7 +154,6 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
 
 
 def _number_files(inputs: Inputs) -> dict[int, LoadFile]:
-    """Return the files by the number that `_all_puts` leaves in the high bits of `line`."""
     first_remote = 1 << (_PART_SHIFT - FILE_SHIFT)
     remote = {first_remote + file.remote.position: file for file in inputs.files if file.remote}
     return dict(zip(range(first_remote), inputs.in_memory, strict=False)) | remote
@@ -193,12 +191,12 @@ def _all_puts(lake: Lake, inputs: Inputs) -> DataFrame:
     parts = [_from_driver(lake, inputs.in_memory)]
     if inputs.remote:
         parts.append(puts_of(inputs.remote))
-    for table in inputs.large:
-        puts = table.frames[MESSAGES.name].frame
-        # In a table of MQI calls (`has_calls`), a put whose handle an earlier load closed gets a
-        # new open_id. The caller has done that for the driver's files, and the executors leave such
-        # files to the driver.
-        parts.append(with_earlier_closes(lake, puts, table.load_id) if table.has_calls else puts)
+    # The caller has applied the closes to the driver's files, and the executors leave files of MQI
+    # calls to the driver.
+    parts += [
+        with_earlier_closes(lake, table, table.frames[MESSAGES.name].frame)
+        for table in inputs.large
+    ]
     # Each part has its own `line`, which orders only its own rows. With the part's position in the
     # high bits, the parts follow each other.
     ordered_parts = (
@@ -229,7 +227,6 @@ def _location(file: SourceFile) -> Location:
 
 
 def _joined(feed: LoadSummary, records: LoadSummary) -> LoadSummary:
-    """Return one summary for a feed and the MQ records that came with it."""
     times = list(filter(None, (feed.first, feed.last, records.first, records.last)))
     messages = feed.rows[MESSAGES.name] + records.rows.get(MESSAGES.name, 0)
     return replace(

@@ -15,6 +15,7 @@ from clwl_spark.lakehouse.load.model import FileOptions
 from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.load.write.earlier_closes import with_earlier_closes
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.rows import without_empty
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.user_frames import Frame
 from clwl_spark.tables import MESSAGES
@@ -28,9 +29,8 @@ def load_feed_frame(
     kept = with_stored_types(lake, options.kept)
     batch = read_frame(lake, messages, replace(options, kept=kept))
     file = batch.file
-    # If the DataFrame lists MQI calls, a put whose handle an earlier load closed gets a new
-    # open_id.
-    puts = with_earlier_closes(lake, batch.puts, period.load_id) if file.has_calls else batch.puts
+    file.load_id = period.load_id
+    puts = with_earlier_closes(lake, file, batch.puts)
     delivery = Delivery(
         period,
         puts,
@@ -48,7 +48,7 @@ def load_feed_frame(
         replaced,
         rejects=tuple(file.rejects),
         warnings=(*file.warnings, *replaced.warnings),
-        unused={SOURCE: tuple(file.unused)} if file.unused else {},
+        unused=without_empty({SOURCE: tuple(file.unused)}),
         loads={SOURCE: period.load_id},
     )
 

@@ -66,7 +66,6 @@ def store_problems(
 def _parts_outside(problem: Row, period: FeedPeriod) -> Iterator[Row]:
     """Yield what remains of a problem when a period is cut out of its time."""
     times = TimeRanges.during(TimeSpan(problem[loading.SINCE], problem[loading.UNTIL]))
-    # `&` is the intersection of two sets of times, and `~` the complement.
     if not times & period.times:
         yield problem
         return

@@ -124,8 +124,7 @@ def replace_period(
         if problem:
             raise NothingLoadedError(problem)
     if distinct is not None:
-        problem = describe_doubled_ids(distinct, period.label)
-        if problem:
+        if problem := describe_doubled_ids(distinct, period.label):
             raise NothingLoadedError(problem)
         delivery = replace(delivery, puts=distinct)
         survey = _survey(delivery)
@@ -225,7 +224,6 @@ def _summary(
 
 
 def _survey(delivery: Delivery) -> _Survey:
-    """Count a delivery's puts, and find their period, in one query."""
     is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
     has_id = F.coalesce(has_message_id(), F.lit(False))
     flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
@@ -376,8 +374,6 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
     a kill in between does not go unnoticed.
     """
     lake = stored.lake
-    # PUT_TABLES are `messages` and `repeated_puts`, which has the puts that another source supplied
-    # first.
     leaving = {
         table: difference.select(stored.rows(table, difference.times)) for table in PUT_TABLES
     }
@@ -398,11 +394,7 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
 
 
 def _has_repeats_of_others(stored: StoredPeriod, times: TimeRanges) -> bool:
-    """Return whether another source may have supplied some of the feed's puts too.
-
-    That is so if `repeated_puts` has a row within `times` from any other load than the `stored`
-    ones.
-    """
+    """Return whether another source may have supplied some of the feed's puts too."""
     if not stored.lake.exists(REPEATED_PUTS.name):
         return False
     repeats = stored.lake.read_times(REPEATED_PUTS.name, times)
@@ -430,7 +422,6 @@ def _add_puts(
     # There is nothing to append: the delivery is empty, or only removes puts.
     if not senders:
         return NewPuts()
-    # Separate the puts that another source has supplied, and give the others their put_seq.
     new = prepare_new_puts(
         lake,
         puts,

@@ -2,9 +2,6 @@
 
 A put keeps the load ID of the delivery that added it. So a period's puts can belong to any of the
 feed's loads that overlap it.
-
-A feed's put is in one of the PUT_TABLES: in `repeated_puts` if another source supplied it first,
-and otherwise in `messages`. An "instant" is one queue manager and one put time.
 """
 
 from dataclasses import dataclass
@@ -23,6 +20,7 @@ from clwl_spark.lakehouse.load.loaded.numbering import given_put_seq
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import count_rows, where_in
 from clwl_spark.spark.materialize import checkpoint
@@ -58,7 +56,6 @@ class StoredPeriod:
         loads = current_loads(lake)
         load_ids = []
         for load in loads:
-            # A feed's load ID names the feed and the period. For any other load, this is None.
             other = FeedPeriod.of_load(load[LOAD_ID])
             if other and other.feed == period.feed and other.span.overlaps(period.span):
                 load_ids.append(load[LOAD_ID])
@@ -208,10 +205,9 @@ def _hash_of_values(ignored: set[str]) -> Column:
     Only puts with the same sender and time are compared, so 64 bits are enough.
     """
     cells = []
-    for name in MESSAGES.names:
-        if name not in {c.QMGR, c.PUT_TIME, LOAD_ID, *ignored}:
-            # A stored put_seq can have the prefix that clwl adds to numbers that restart.
-            value = given_put_seq() if name == c.PUT_SEQ else F.col(name)
-            # xxhash64 skips a null, and would not notice a value moving to the next column.
-            cells += [value.isNull(), value]
+    for name in other_than(MESSAGES.names, c.QMGR, c.PUT_TIME, LOAD_ID, *ignored):
+        # A stored put_seq can have the prefix that clwl adds to numbers that restart.
+        value = given_put_seq() if name == c.PUT_SEQ else F.col(name)
+        # xxhash64 skips a null, and would not notice a value moving to the next column.
+        cells += [value.isNull(), value]
     return F.xxhash64(*cells)

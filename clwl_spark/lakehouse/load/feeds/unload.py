@@ -1,7 +1,4 @@
-"""Unload a feed's period, whichever deliveries have added its puts.
-
-A delivery's row in `loads` has its period as SINCE and UNTIL.
-"""
+"""Unload a feed's period, whichever deliveries have added its puts."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -19,6 +16,7 @@ from clwl_spark.lakehouse.load.unload import UnloadSummary, unload
 from clwl_spark.lakehouse.load.write.writing import write_loads
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import CLOSED_HANDLES, MESSAGES, RUNS, loading
 from clwl_spark.tables.loading import LoadProblem
@@ -33,8 +31,7 @@ def unload_with_feeds(
     Its dates are in `zone`.
     """
     periods = _find_periods(lake, targets, zone)
-    other_targets = [target for target in targets if target not in periods]
-    summary = unload(lake, other_targets, dry_run=dry_run)
+    summary = unload(lake, other_than(targets, *periods), dry_run=dry_run)
     for period in periods.values():
         removed = (
             StoredPeriod.read(lake, period).rows(MESSAGES.name).count()

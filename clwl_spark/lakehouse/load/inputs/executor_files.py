@@ -3,9 +3,8 @@
 A task reads whole files with the code that the driver uses. So the hash, the rows and each reject's
 line and text are the same, which Spark's own CSV and JSON readers could not guarantee.
 
-A file's "report" is its
-pickled `LoadFile`, which returns to the driver as one more row among the puts. A file's "position"
-is its index among the files that are read together.
+A file's "report" is its pickled `LoadFile`, which returns to the driver as one more row among the
+puts. A file's "position" is its index among the files that are read together.
 """
 
 import pickle
@@ -156,7 +155,6 @@ def _may_have_later_hops(lake: Lake, files: Sequence[LoadFile]) -> bool:
 
 
 def _share_a_put(files: Sequence[LoadFile]) -> bool:
-    """Return whether a queue manager, message ID and object occur in two of the files."""
     same_puts = puts_of(files).where(has_message_id()).groupBy(*MESSAGE)
     compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
     return not compared.where("is_shared").isEmpty()
@@ -297,7 +295,6 @@ def _needs_driver(file: LoadFile) -> bool:
     is_interrupted = bool(file.part.written)
     puts = file.rows.get(MESSAGES.name)
     has_channel_puts = puts is not None and puts[c.INBOUND_CHANNEL].null_count < puts.num_rows
-    # `keys` has each put's queue manager and put_seq.
     repeats_numbers = file.keys is not None and len(repeated_keys(file.keys)) > 0
     return (
         is_interrupted or file.has_records or has_channel_puts or repeats_numbers or file.has_calls

@@ -64,6 +64,10 @@ class Inputs:
         return [file for file in self.files if file.remote]
 
     @property
+    def usable(self) -> list[LoadFile]:
+        return [file for file in self.files if file.is_usable]
+
+    @property
     def rejects(self) -> list[LoadReject]:
         return [reject for file in self.files for reject in file.rejects]
 
@@ -79,7 +83,6 @@ class Inputs:
         """
         if file is None:
             self.known.append(source)
-        # Unlike `has_nothing_new`, `is_loaded` also requires that the last record is complete.
         elif file.is_loaded:
             self.known.append(source)
             self.unchanged.append(file)
@@ -96,7 +99,6 @@ class Inputs:
             self._add_new(source, file)
 
     def _add_new(self, source: PlainFile, file: LoadFile) -> None:
-        """List a file with new content, and raise if the load's series now have too many puts."""
         self.files.append(file)
         if not self.keeps_copies:  # Remember the hash, to find later copies.
             self._contents.add(file.part.content)
@@ -226,7 +228,6 @@ class InputReader:
         left_out_before = len(unpacker.rejects) + len(unpacker.passed)
         files = []
         for member in unpacker.files_in(*outer):
-            # The second argument is the index that the file will have in `inputs.files`.
             file = read_file(member, len(self.inputs.files), self.loaded, self.options)
             self.inputs.add(member, file)
             files.append(file)

@@ -100,7 +100,6 @@ def _find_local(paths: Sequence[Path]) -> RecordSources:
 
 
 def _find_in_store(uri: str) -> RecordSources:
-    """List the files and the Delta tables under a URI in an object store."""
     # A partition's folder also has files that the table's log has removed.
     if split_partition(StorePath(uri))[1]:
         return RecordSources(delta_tables=[StorePath(uri)])

@@ -1,8 +1,5 @@
 """Build `kept_values` from the fields of a file or table.
 
-`kept_values` is the column of `messages` that holds the user's own columns (--keep-columns). It is
-a JSON object whose values are all text, such as {"order_id":"17"}.
-
 An "untyped" table, such as a CSV file, has only text, so its types are derived from its values.
 """
 
@@ -120,7 +117,6 @@ def _type_of_texts(texts: pa.Array, stored_type: str) -> str:
 
 
 def _type_of_cells(cells: pa.ChunkedArray) -> str:
-    """Return the type under which a typed column is kept."""
     # Check for integers that a double would round. The one with the most digits is either the least
     # or the greatest.
     if cells.type == pa.int64():

@@ -1,8 +1,4 @@
-"""Build `kept_values` in Spark, for rows that need no other conversion.
-
-`kept_values` is the column of `messages` that holds the user's own columns (--keep-columns), as a
-JSON object of texts. A kept column's `stored_type` is its type in the lake so far.
-"""
+"""Build `kept_values` in Spark, for rows that need no other conversion."""
 
 from collections.abc import Mapping
 from typing import Final

@@ -1,10 +1,7 @@
 """Parse --keep-columns, and keep one type for each kept column of a lake, which can widen.
 
-`lakehouse.views.kept_columns` describes how the values are stored.
-
-Types are named as in Spark, with two additions. NO_VALUES, the empty text, is the type of a field
-without any value. LONG_BIGINT is a bigint with a LONG_NUMBER, which has 16 or more digits, so that
-a double would round it. Types of one "kind", such as int and bigint, differ only in width.
+`lakehouse.views.kept_columns` describes how the values are stored. Types are named as in Spark.
+Types of one "kind", such as int and bigint, differ only in width.
 """
 
 import re
@@ -119,7 +116,6 @@ def kept_columns(pairs: Iterable[tuple[str, str]]) -> tuple[KeptColumn, ...]:
 
 
 def _invalid_name(column: KeptColumn, problem: str, example: str) -> UsageError:
-    """Return the error for a name that cannot be used. `example` is the name to suggest."""
     return UsageError(
         f"cannot keep a column as {column.name!r}: {problem}. Give it another name with "
         f"--keep-columns {f'{example}={column.field}'!r}"
@@ -217,8 +213,7 @@ def _warn_if_kind_changes(
 ) -> None:
     """Log a warning if a kept column gets another kind of type, such as string for bigint.
 
-    The user's queries may then behave differently. `type_` is the new type, `stored_type` the
-    lake's so far, and `type_by_input` has the type in each input file.
+    The user's queries may then behave differently.
     """
     # A column that is new to the lake is compared with the inputs, which can disagree.
     earlier_types = [stored_type] if stored_type else list(type_by_input.values())
@@ -236,7 +231,6 @@ def _warn_if_kind_changes(
 
 
 def _kind(type_: str) -> str:
-    """Return a name that is equal for the types which differ only in their width."""
     if type_ in INTEGERS:
         return BIGINT
     return DOUBLE if type_ in FLOATS else type_.partition("(")[0]
@@ -295,10 +289,7 @@ def _fits_double(type_: str) -> bool:
 
 
 def _has_stored_value(lake: Lake, column: KeptColumn, pattern: str = "") -> bool:
-    """Return whether the lake has a value in a kept column.
-
-    With a `pattern`, only the values that match it count.
-    """
+    """Return whether the lake has a value in a kept column."""
     value = F.get_json_object(KEPT_VALUES, f"$.{column.key}")
     has_value = value.rlike(pattern) if pattern else value.isNotNull()
     tables = (lake.read_or_empty(table.name) for table in (MESSAGES, REPEATED_PUTS))
@@ -306,11 +297,7 @@ def _has_stored_value(lake: Lake, column: KeptColumn, pattern: str = "") -> bool
 
 
 def store_types(lake: Lake, columns: Sequence[KeptColumn], changes: KeptTypes) -> None:
-    """Record new and widened columns. Call this before their values are written.
-
-    `columns` are all that the user asked to keep, and `changes` has the type of each new or widened
-    one.
-    """
+    """Record new and widened columns. Call this before their values are written."""
     # There is nothing to do if the load stores no kept column. If it stores only known ones, the
     # tables must still be prepared, because the load writes `kept_values`.
     if not (changes or any(column.stored_type for column in columns)):

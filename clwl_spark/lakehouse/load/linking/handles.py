@@ -52,10 +52,7 @@ def with_opens(puts: pa.Table, opens: pa.Table) -> pa.Table:
 
 
 def _complete(puts: pa.Table, opens: pa.Table, open_keys: pd.DataFrame) -> pa.Table:
-    """Copy to each put the columns of the last earlier MQOPEN of its handle and object, if any.
-
-    `open_keys` is the result of `_as_of_keys` for `opens`.
-    """
+    """Copy to each put the columns of the last earlier MQOPEN of its handle and object, if any."""
     put_keys = _as_of_keys(puts.select([c.OPEN_ID, c.OBJECT_NAME, c.PUT_TIME]))
     pairs = pd.merge_asof(
         put_keys, open_keys, on="time", by=["handle", "name"], suffixes=("_of_put", "_of_open")
@@ -93,10 +90,7 @@ def store_opens(lake: Lake, opens: pa.Table) -> None:
 
 
 def _apply_opens(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> None:
-    """Update a table's stored puts that belong to one of the `new` MQOPENs.
-
-    `stored` has the MQOPENs of the same handles that the lake already had.
-    """
+    """Update a table's stored puts that belong to one of the `new` MQOPENs."""
     # Match the puts again with all MQOPENs of their handles, and keep those that get a new one.
     puts = _read_puts_of_handles(lake, table, new, stored)
     puts = with_opens(puts, pa.concat_tables([stored, new]))
@@ -115,9 +109,6 @@ def _apply_opens(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> N
 
 def _read_puts_of_handles(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> pa.Table:
     """Read the stored puts that may belong to a new MQOPEN, so that they can be matched again.
-
-    `new` has the MQOPENs of this load, and `stored` the lake's earlier MQOPENs of the same handles.
-    Both have rows of `open_handles`.
 
     In the result, each put looks as if it had no MQOPEN yet: its open_id is the ID of its handle.
     The open_id that it has in `table` is in the column _OLD.

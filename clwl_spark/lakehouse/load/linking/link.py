@@ -3,9 +3,6 @@
 Every put of a receiving channel becomes a row of `sightings`. It stays a message only if no earlier
 put of its message is known. The puts are matched in buckets of message IDs, to bound the memory.
 
-To link a sighting is to find the put before it, and the application's put at the start of that
-chain, which is its "origin".
-
 A put is a sighting if it has an `inbound_channel`. MAX_SKEW is how much two clocks may differ, and
 MAX_TRANSIT how long a message may take between two recorded puts. `since` is always a midnight, in
 microseconds: the sightings from then on are linked again, and earlier ones keep their links.
@@ -176,10 +173,7 @@ def link_period(lake: Lake, times: TimeRanges) -> None:
 
 
 def _link_again(lake: Lake, ids: DataFrame, since: int, without: Sequence[str]) -> None:
-    """Link the stored puts with these message `ids` again, and write the links that change.
-
-    The puts of the loads in `without` are treated as if they were gone.
-    """
+    """Link the stored puts with these message `ids` again, and write the links that change."""
     stored = read_stored(lake, ids, since, without)
     results = _link([stored.sightings, stored.origins], since)
     Corrections.of(lake, stored, *results).write(lake)
@@ -271,11 +265,7 @@ def _hash_ids(ids: pa.Array) -> np.ndarray:
 def _separate_sightings(
     file: LoadFile, links: pa.Table, counts: LinkCounts, dead_letters: Sequence[str]
 ) -> None:
-    """Divide a file's puts into messages and sightings, and add them to `counts`.
-
-    `links` has the result of `link_puts` for each of the file's puts. `dead_letters` lists the
-    dead-letter queues, whose sightings never count as messages.
-    """
+    """Divide a file's puts into messages and sightings, and add them to `counts`."""
     puts = file.rows[MESSAGES.name]
     messages = TableSpool(puts.schema)
     sightings = TableSpool(SIGHTINGS.arrow(SIGHTINGS.names))

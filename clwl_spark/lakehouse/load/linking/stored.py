@@ -1,7 +1,6 @@
 """Read the stored puts that new records can link to, and correct them afterwards.
 
 If no origin is known, a sighting is also stored as a message, called a "stand-in".
-
 """
 
 from collections.abc import Sequence
@@ -72,10 +71,7 @@ class StoredPuts(NamedTuple):
 
 
 def rows_since(lake: Lake, table: Table, since: int) -> DataFrame:
-    """Return a table's rows from a put time on that have a message ID.
-
-    `since` is in microseconds. The result is empty if the table does not exist.
-    """
+    """Return a table's rows from a put time on that have a message ID."""
     since = max(since, FIRST)
     if lake.exists(table.name):
         rows = lake.read_from(table.name, {c.PUT_TIME: since})
@@ -166,10 +162,7 @@ class Corrections:
         )
 
     def write(self, lake: Lake, pending: pa.Table | None = None) -> None:
-        """Apply the changes. After a kill, linking again finds those that remain.
-
-        `pending` has messages that are numbered already, and will be written next.
-        """
+        """Apply the changes. After a kill, linking again finds those that remain."""
         changed = [rows for rows in (self.rerouted, self.removed, self.added) if rows.num_rows]
         if changed:
             tables = (MESSAGES, OBSERVED_ROUTES, SIGHTINGS)
@@ -224,7 +217,6 @@ def add_messages(lake: Lake, puts: pa.Table, pending: pa.Table | None = None) ->
 
 
 def _including_pending(stored: dict[str, LastPut], pending: pa.Table) -> dict[str, LastPut]:
-    """Return each sender's highest put_seq and latest time among the stored and pending puts."""
     last_puts = dict(stored)
     maxima = pending.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "max"), (c.PUT_TIME, "max")])
     for row in maxima.to_pylist():
@@ -236,16 +228,11 @@ def _including_pending(stored: dict[str, LastPut], pending: pa.Table) -> dict[st
 
 
 def _set_put_seq(lake: Lake, messages: pa.Table) -> None:
-    """Copy the put_seq of some channels' puts to their observed routes."""
     key = (*IDENTITY, c.INBOUND_CHANNEL)
     update_rows(lake, OBSERVED_ROUTES, messages.select([*key, c.PUT_SEQ]), key)
 
 
 def update_rows(lake: Lake, table: Table, rows: pa.Table, key: Sequence[str]) -> None:
-    """Update the stored rows that have the same `key` columns as `rows`.
-
-    The other columns of `rows` supply the new values.
-    """
     if rows.num_rows:
         matching_columns = {column: column for column in key}
         lake.update(table.name, frame_from_arrow(lake.spark, rows), matching_columns)

@@ -71,7 +71,6 @@ class RecordTimes(NamedTuple):
     @classmethod
     def of_rows(cls, table: str, rows: pa.Table) -> "RecordTimes | None":
         """Return the period that some rows of a lake table cover; None if they have no time."""
-        # A count has a column for each end of its interval. Other rows have one time for both.
         begin, end = _PERIOD_COLUMNS.get(table, (c.PUT_TIME, c.PUT_TIME))
         first = pc.min(rows[begin]).as_py()
         return cls(first, pc.max(rows[end]).as_py()) if first else None
@@ -119,22 +118,17 @@ class TimeBounds:
 
     def within(self, table: str, rows: pa.Table) -> pa.Table:
         """Return the rows that lie entirely within a load's time bounds; all if it has none."""
-        # `name` is empty if there are no bounds. Bounds apply only to the tables in
-        # _PERIOD_COLUMNS.
         if not self.name or table not in _PERIOD_COLUMNS:
             return rows
         return rows.filter(self._contains(table, rows))
 
     def without(self, table: str, rows: pa.Table) -> pa.Table:
         """Return the opposite of `within`: the rows outside the bounds, or without a time."""
-        # Without bounds (`name` is empty), or for a table without time columns, `within` takes
-        # every row, so none is left.
         if not self.name or table not in _PERIOD_COLUMNS:
             return rows.slice(0, 0)
         return rows.filter(pc.invert(self._contains(table, rows)))
 
     def _contains(self, table: str, rows: pa.Table) -> pa.ChunkedArray:
-        """Return a mask of the rows whose time or interval lies within a load's time bounds."""
         begin, end = _PERIOD_COLUMNS[table]
         inside = pc.is_valid(rows[begin])
         if self.since is not None:
@@ -283,10 +277,7 @@ class LoadedContents:
 
 
 def _bounded_hash(content: str, bounds: str) -> str:
-    """Return the hash that identifies a load of a file within some time bounds.
-
-    The result is '' if there are no bounds.
-    """
+    """Return the hash that identifies a load of a file within some time bounds; '' if none."""
     return hashlib.sha256(f"{content} {bounds}".encode()).hexdigest() if bounds else ""
 
 

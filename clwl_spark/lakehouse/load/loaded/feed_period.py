@@ -189,7 +189,6 @@ def _parse_period(period: PeriodOption, zone: tzinfo) -> tuple[datetime, datetim
 
 
 def _parse_limit(limit: str | date) -> date:
-    """Parse a period's start or end. The result is a datetime if it has a time of day."""
     if isinstance(limit, date):
         return limit
     return date.fromisoformat(limit) if _DATE.fullmatch(limit) else datetime.fromisoformat(limit)

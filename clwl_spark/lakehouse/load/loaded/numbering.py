@@ -12,10 +12,6 @@ A late file is numbered after the lake's last put, so that no routed message cha
 
 A "given" put_seq is one that the user supplied, and a "plain" one has no prefix. A prefixed put_seq
 is the put's minute since 1970, times 10**8, plus the given number.
-
-So a plain number is below _PER_MINUTE (10**8), and a prefixed one is at least PREFIXED (10**15). A
-sender's "plain period" runs from its first to its last stored put without a prefix. `last` always
-has the lake's highest put_seq and latest put time, by sender.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -302,14 +298,12 @@ class _Numberer:
 
 
 def _shift_right(last: int, numbers: NDArray[Any]) -> NDArray[Any]:
-    """Shift an array right by one position, with `last` as its new first element."""
     return np.concatenate([np.array([last], dtype=numbers.dtype), numbers[:-1]])
 
 
 def _update_highest_put_seq(
     greatest: dict[int, int], codes: NDArray[np.int32], given: pa.Array
 ) -> None:
-    """Update `greatest` in place with the highest put_seq in `given` for each queue manager."""
     if given.null_count == len(given):
         return
     is_given = given.is_valid().to_numpy(zero_copy_only=False)
@@ -370,7 +364,6 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
         return rows, Restarts()
 
     restarts = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
-    # `plain` has an entry for each sender that restarts.
     if not restarts.plain:
         return rows, Restarts()
     parts = (_with_prefixes(part, restarts.plain) for _, part in table_slices(rows))
@@ -378,7 +371,6 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
 
 
 def _reuses_stored_numbers(keys: pa.Table, last: LastPuts) -> bool:
-    """Return whether any sender supplies a put_seq that is not above its last one in the lake."""
     lowest = keys.group_by(c.QMGR).aggregate([(c.PUT_SEQ, "min")]).drop_null().to_pylist()
     return any(
         sender[c.QMGR] in last and sender["put_seq_min"] <= last[sender[c.QMGR]].put_seq
@@ -461,7 +453,6 @@ def _find_restarting_senders(lake: Lake, keys: DataFrame, last: LastPuts) -> Res
 
 
 def _plain_keys(keys: DataFrame) -> DataFrame:
-    """Return the rows that have no null, and whose put_seq has no prefix."""
     return keys.where(F.col(c.PUT_SEQ) < _PER_MINUTE).dropna()
 
 

@@ -8,9 +8,6 @@ which differs between closes at the same time.
 A close applies to the puts with its queue manager and handle. If it names an object, it applies
 only to that object's puts. Until the opens are separated, the closes are rows among the puts, with
 CLOSE as their object type.
-
-There is one implementation for Arrow tables (`separate_opens`, `last_closes`), and one for
-DataFrames (`mark_closes`, `with_separate_opens`, `last_marked_closes`).
 """
 
 from typing import Final
@@ -105,8 +102,6 @@ def mark_closes(calls: DataFrame, is_close: Column, order: Column | str) -> Data
     """Add each call's close stamp as the column _CLOSED.
 
     Calls with the same time are sorted by `order`.
-
-    `is_close` is the condition that a call is an MQCLOSE.
     """
     names_object = F.coalesce(F.trim(c.OBJECT_NAME), F.lit("")) != ""
     close_stamp = F.lit(0)

@@ -31,7 +31,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.put_plans import PutPlan
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import (
     SnapshotRef,
     lake_semantics,
@@ -67,7 +67,6 @@ class Completion:
         would not reach. The message type is not enough, because many servers send their replies as
         datagrams.
         """
-        # `_refs` is empty if the lake has no snapshot to plan the puts with.
         if not (file.has_spans and self._refs):
             return
         for table in file.rows.keys() & {MESSAGES.name, REPEATED_PUTS.name}:
@@ -163,17 +162,14 @@ class Completion:
         test: Callable[[Row, PutPlan], bool],
         extra_columns: Sequence[str] = (),
     ) -> Mask:
-        """Return a mask of the selected puts whose plan passes a test.
-
-        The test gets the columns _PUT and the `extra_columns` of each distinct put.
-        """
+        """Return a mask of the selected puts whose plan passes a test."""
         passes = np.zeros(len(puts), np.bool_)
         for snapshot_id, rows in self._distinct_puts(puts, selection, extra_columns).items():
             paths = self._paths_of(snapshot_id)
             # A put cannot be planned without the definitions of its own queue manager. It stays
             # false in the mask.
             plannable = [row for row in rows if paths.network.is_ingested(row[c.QMGR])]
-            planned = [Put(**{column: row[column] for column in _PUT}) for row in plannable]
+            planned = [Put(**pick(row, _PUT)) for row in plannable]
             paths.flows(planned, most_hops=1)  # This fills `paths.plans`.
             for put, row in zip(planned, plannable, strict=True):
                 plan = paths.plans[put.request(snapshot_id)]
@@ -225,9 +221,6 @@ def _addressee(network: Network, reply: Row) -> str:
     That is either the queue manager that it resolved to, or a queue manager alias that this gateway
     advertises. If the reply's correlation ID or message ID contains the name of an alias's target,
     that alias is chosen. Otherwise the first alias whose target has the reply queue is chosen.
-
-    The reply's _CORRELATED (in hexadecimal) and _ISSUER are the parts of those two IDs that can
-    hold the start of a queue manager's name.
     """
     resolved = str(reply[c.OBJECT_QMGR])
     queue = reply[c.OBJECT_NAME]

@@ -107,7 +107,6 @@ def _explain_if_binary(reject: LoadReject, data: Bytes) -> LoadReject:
 def _read_put_table(
     name: str, data: Bytes, loaded: LoadedContents, options: FileOptions
 ) -> LoadFile:
-    """Read the puts that are not loaded yet from a CSV, JSON, Parquet or Arrow file."""
     grows = can_grow(data)
     part = loaded.part(data, grows=grows, bounds=options.bounds.name)
     file = LoadFile(name, part, len(data))
@@ -148,8 +147,6 @@ def _defer_incomplete_record(
     This changes the file's size and hash, and the reason of the record's reject. Nothing changes
     unless the record was rejected, and no part of it was loaded. `cut_line` is the line where the
     record starts; 0 means the last line.
-
-    `bounds` is --since and --until as text, which is part of how a load is recognized.
     """
     # `start_of_line` counts lines backwards from the end, so 0 is the last line.
     line_count = 1 + count_line_feeds(data, 0, start_of_line(data, 0))
@@ -193,8 +190,6 @@ def _split_record_file(
     """Split a file of MQ traces, events or statistics into byte ranges for parsing later.
 
     An incomplete last record is rejected, and does not count as loaded.
-
-    `index` is the file's position in the load, by which each range refers to it.
     """
     size = complete_records_size(data)
     part = loaded.part(data, grows=True, size=size, bounds=options.bounds.name)

@@ -1,12 +1,6 @@
 """Convert a table to puts: each row is loaded or rejected, and each field is used or reported.
 
 A table can also list other MQI calls; only its MQCLOSEs ("closes") are used, to tell opens apart.
-
-A table is converted in slices. A slice's `cells` have its rows with the columns of `messages`, and
-a mask of the `usable` ones. If a file has grown, `table.rows` has only its new rows, and
-`table.earlier()` reads those that were loaded before. Besides the columns of `messages`, a field
-can be mapped to OPERATION (the MQI call), PUT_DATE (a date that is separate from the time) and the
-columns of a series, such as COUNT. A file `has_calls` if it has both operations and handles.
 """
 
 import re
@@ -47,6 +41,7 @@ from clwl_spark.lakehouse.load.tabular.own_values import OwnValues
 from clwl_spark.lakehouse.load.tabular.series import Series, expand_series, parse_series
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
@@ -144,7 +139,6 @@ def warn_of_duplicate_put_seq(
 
     `restarted` names the queue managers whose numbers start again, such as each day.
     """
-    # clwl has made the numbers of the `restarted` queue managers distinct.
     is_checked = ~pc.field(c.QMGR).isin(restarted)
     keys_by_file = [
         (file.name, file.keys.filter(is_checked) if restarted else file.keys)
@@ -166,7 +160,6 @@ def warn_of_duplicate_put_seq(
 
 
 def _add_span_puts(file: LoadFile, table: FileTable, options: FileOptions) -> None:
-    """Add the puts in a table of OpenTelemetry spans to `file`. Each row counts as a line."""
     try:
         # The rows become OTLP JSON, so that the reader of MQ's records can parse them.
         text = spans_to_otlp(table.rows)
@@ -292,7 +285,6 @@ class _PutTable:
             yield calls.filter(close_mask(calls))
 
     def _convert_slices(self) -> Iterator[_Slice]:
-        """Convert an input table to messages slice by slice, recording rejects and warnings."""
         for part in index_slices(self._table.rows.num_rows):
             rows = self._table.rows[part].select(self._table.fields)
             lines = self._table.lines(part)
@@ -323,7 +315,6 @@ class _PutTable:
             yield _Slice(cells, lines, series)
 
     def _warn_of_remarks(self, cells: ConvertedRows, lines: Longs, own_values: OwnValues) -> None:
-        """Turn the converter's remarks into warnings, if they are about rows that are loaded."""
         for key, remark in cells.remarks.items():
             indices = np.flatnonzero(remark.rows & cells.usable)
             if len(indices):
@@ -345,10 +336,7 @@ class _PutTable:
             self._file.note_repeated_hour(len(of_day), first, int(of_day["last"].max()))
 
     def _warn(self, key: str, lines: Longs, message: str, *, is_loss: bool = False) -> None:
-        """Record a warning about these input lines; warnings with the same `key` are merged.
-
-        `is_loss` means that a value was dropped, which --strict does not accept.
-        """
+        """Record a warning about these input lines; warnings with the same `key` are merged."""
         new = LoadWarning(self._file.name, int(lines[0]), message, 0, is_loss)
         warning = self._warnings.get(key, new)
         self._warnings[key] = replace(warning, rows=warning.rows + len(lines))
@@ -357,7 +345,6 @@ class _PutTable:
         """Add invalid input rows to the rejects, except empty rows and repeated headers."""
         if not cells.reasons:
             return
-        # `reasons` has the error of each invalid row, by index.
         invalid = sorted(cells.reasons)
         # A reject's hash covers only the start of its text.
         columns = []
@@ -386,7 +373,6 @@ class _PutTable:
         """
         if all(map(_RULED_LINE.fullmatch, row)):
             return False
-        # NEEDED are the columns that every table has: the put time and the object.
         if count_needed_columns(row, self._fields) < len(NEEDED):
             return True
         # The cells name a time field and an object field, so the row is a header.
@@ -403,7 +389,6 @@ class _PutTable:
         return False
 
     def _find_line_with_date(self, date: str) -> int:
-        """Return the input line of the first new row with this date, for an error; 0 if none."""
         column = self._table.rows[self._fields.get(PUT_DATE, self._fields[c.PUT_TIME])]
         for part in index_slices(len(column)):
             has_date = pc.match_substring(cells_as_text(column[part].combine_chunks()), date)
@@ -444,7 +429,6 @@ class _PutTable:
         return series
 
     def _expand_series(self) -> Iterator[tuple[pa.Table, Longs]]:
-        """Expand rows with a count and an interval into single puts, with their line numbers."""
         if self._table.earlier:
             # Generated IDs derive from a series' number, so continue above the numbers that the
             # loaded part can have used. Stored series can be numbered by row or by line.
@@ -460,7 +444,6 @@ class _PutTable:
                 yield puts, lines[row_indices]
 
     def _count_series_puts(self, all_series: Sequence[Series], lines: Longs) -> None:
-        """Add the puts of some series to the file's total, and raise where it passes the limit."""
         sizes = [series.puts for series in all_series]
         running_totals = self._file.series_puts + np.cumsum(sizes)
         self._file.series_puts += sum(sizes)
@@ -489,7 +472,6 @@ def _puts_and_closes(cells: ConvertedRows, lines: Longs) -> tuple[pa.Table, Long
 
 
 def _usable_rows(cells: ConvertedRows, lines: Longs) -> tuple[pa.Table, Longs]:
-    """Return the valid messages in a converted slice of an input table, and their line numbers."""
     if cells.usable.all():
         return cells.rows, lines
     return cells.rows.filter(pa.array(cells.usable)), lines[cells.usable]
@@ -498,8 +480,7 @@ def _usable_rows(cells: ConvertedRows, lines: Longs) -> tuple[pa.Table, Longs]:
 def _check_required_columns(
     mapping: FieldMapping, fields: Sequence[str], options: ReadOptions
 ) -> None:
-    """Raise `UnreadableFileError`, with advice, if no field gives a column that a put needs."""
-    missing = [column for column in NEEDED if column not in mapping]
+    missing = other_than(NEEDED, *mapping)
     # --observer names the queue manager for a table that has no field for it.
     if c.QMGR not in mapping and options.observer is None:
         missing.insert(0, c.QMGR)
@@ -514,7 +495,7 @@ def _check_required_columns(
     found = "the file may lack a header row"
     if are_field_names(fields):
         found = "the file's fields are " + ", ".join(field[:40] for field in fields[:12])
-    remedies = [f"--map {column}=FIELD" for column in missing if column != c.QMGR]
+    remedies = [f"--map {column}=FIELD" for column in other_than(missing, c.QMGR)]
     if c.QMGR in missing:
         remedies.append("--observer QM (or --map qmgr=FIELD)")
     raise UnreadableFileError(

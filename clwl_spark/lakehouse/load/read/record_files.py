@@ -100,11 +100,7 @@ def skip_repeated_spans(lake: Lake, files: Sequence[LoadFile], bounds: TimeBound
 def _repeats_by_file(
     lake: Lake, table: str, files: Sequence[LoadFile], bounds: TimeBounds, without: Sequence[str]
 ) -> Iterator[tuple[LoadFile, Mask]]:
-    """Pair each file with a mask of its repeated rows for one lake table.
-
-    A row is repeated if the lake has it, or if it occurs earlier in these files. The loads in
-    `without` are ignored.
-    """
+    """Pair each file with a mask of its repeated rows for one lake table."""
     keys = [file.rows[table].select(IDENTITY) for file in files]
     is_repeat = _find_repeats(lake, table, pa.concat_tables(keys), bounds, without)
     ends = np.cumsum(list(map(len, keys)))
@@ -137,10 +133,7 @@ def has_microsecond_times(file: LoadFile) -> bool:
 def _find_repeats(
     lake: Lake, table: str, keys: pa.Table, bounds: TimeBounds, without: Sequence[str]
 ) -> Mask:
-    """Return a mask of the puts in `keys` that the lake's `table` has, or that occur earlier.
-
-    The stored rows of the loads in `without` are ignored.
-    """
+    """Return a mask of the puts in `keys` that the lake's `table` has, or that occur earlier."""
     # A put can be compared if it is within the bounds, and has no null in its key.
     is_comparable = np.zeros(keys.num_rows, dtype=np.bool_)
     for start, part in table_slices(keys):
@@ -248,8 +241,6 @@ def add_earlier_opens(
     """Add the MQOPENs and MQCLOSEs of already loaded trace files to the `operations`.
 
     Those files are read again only if some MQPUT has no MQOPEN in the new files.
-
-    `loaded_files` are the input files that were skipped, because the lake has them already.
     """
     if not loaded_files or not operations.num_rows:
         return operations
@@ -269,14 +260,11 @@ def add_earlier_opens(
 
 
 def _spool_operations(spool: TableSpool, part: FilePart, operations: pa.Table) -> None:
-    """Append traced MQI calls to a temporary Arrow file, with the index of their input file."""
-    if operations.num_rows:
-        number = np.full(operations.num_rows, part.file, dtype=np.int32)
-        spool.write(operations.append_column(FILE, pa.array(number)))
+    number = np.full(operations.num_rows, part.file, dtype=np.int32)
+    spool.write(operations.append_column(FILE, pa.array(number)))
 
 
 def _opens_and_closes(operations: pa.Table) -> pa.Table:
-    """Return the MQOPENs and MQCLOSEs that succeeded."""
     is_open_or_close = pc.is_in(
         operations[KIND], pa.array([OperationKind.OPEN, OperationKind.CLOSE])
     )
@@ -369,10 +357,7 @@ def _puts_in_repeated_hours(operations: pa.Table, zone: ZoneInfo) -> pa.Table:
 
 
 def _add_units(files: Sequence[LoadFile], trace: ActivityRows) -> None:
-    """Give each trace file its commits, backouts and uncommitted puts.
-
-    These are its rows for `unit_ends` and `pending_puts`.
-    """
+    """Give each trace file its commits, backouts and uncommitted puts."""
     for table, rows in trace.units.items():
         file_numbers = rows[FILE].to_numpy()
         for number in np.unique(file_numbers).tolist():
@@ -434,10 +419,7 @@ def _divide_among_files(files: Sequence[LoadFile], trace: ActivityRows, in_lake:
 def _add_new_traced_rows(
     file: LoadFile, trace: ActivityRows, in_lake: _LakeRows, messages: slice, routes: slice
 ) -> None:
-    """Attach a trace file's messages and destinations to it for writing, except stored ones.
-
-    `messages` and `routes` are the file's part of the `trace`.
-    """
+    """Attach a trace file's messages and destinations to it for writing, except stored ones."""
     is_stored = in_lake.messages[messages]
     is_stored_failure = in_lake.failures[routes]
     file.repeated += int(np.count_nonzero(is_stored)) + int(np.count_nonzero(is_stored_failure))
@@ -473,10 +455,7 @@ class _RouteMessages:
     is_stored: Mask
 
     def look_up(self, by_message: np.ndarray, routes: slice, *, default: int) -> np.ndarray:
-        """Return for some routes the value of their message, or `default` if they have none.
-
-        `by_message` has a value for each of the file's messages.
-        """
+        """Return for some routes the value of their message, or `default` if they have none."""
         message_of = self.message_of[routes]
         has_message = message_of >= 0
         values = np.full(len(message_of), default, by_message.dtype)
@@ -520,7 +499,6 @@ def _note_repeated_failures(file: LoadFile, routes: pa.Table, is_stored: Mask) -
 
 
 def append_rows(file: LoadFile, name: str, rows: pa.Table) -> None:
-    """Append Arrow rows to those that an input file will write to the Delta table `name`."""
     if rows.num_rows:
         file.rows[name] = pa.concat_tables([file.rows[name], rows]) if name in file.rows else rows
 

@@ -6,9 +6,6 @@ only the count since the restart is known, and only if the reading has the time 
 A count says how many messages were put to a queue in an interval, but not when. Synthetic puts
 get uniformly random times, like those of many independent applications, and are marked synthetic.
 
-A reading has a counter's `VALUE` at the time `AT`. `BEGAN` is when the counter started from 0, and
-is null if that is unknown.
-
 Source: CONTRACT, `counter_readings`.
 """
 
@@ -17,6 +14,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby, pairwise
+from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -27,7 +25,7 @@ from clwl_spark.lakehouse.load.records.trace_puts import as_messages
 from clwl_spark.lakehouse.load.tabular.series import MESSAGE_ID_BYTES
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.traffic.records import ACCOUNTING, MAX_COUNT
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import COUNTER_READINGS, OBSERVED_COUNTS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -38,6 +36,9 @@ COUNT: Final = "messages"
 _ACCOUNTING_SUFFIX: Final = f" ({ACCOUNTING})"
 _OBJECT: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.REMOTE_QMGR)
 _COUNTER: Final = (*_OBJECT, loading.COUNTER)
+_count_key = itemgetter(*OBSERVED_COUNTS.keys)
+_counter_key = itemgetter(*_COUNTER)
+_reading_key = itemgetter(*_COUNTER, loading.AT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,17 +120,10 @@ def _choose_count(
 
 
 def _is_accounting(row: Row) -> bool:
-    """Return whether a message count comes from an MQ accounting record."""
     return str(row[c.SOURCE]).endswith(_ACCOUNTING_SUFFIX)
 
 
-def _count_key(row: Row) -> tuple[Any, ...]:
-    """Return the primary key of a row of `observed_counts`."""
-    return tuple(row[column] for column in OBSERVED_COUNTS.keys)
-
-
 def _source_file(count: Row) -> str:
-    """Return the name of the file that an MQ accounting record's message count came from."""
     source = str(count[c.SOURCE]).removesuffix(_ACCOUNTING_SUFFIX)
     file, _, _line = source.rpartition(":")
     return file
@@ -175,13 +169,11 @@ def _by_reading_key(readings: pa.Table) -> dict[tuple[Any, ...], Row]:
 
 
 def _group_by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
-    """Group readings of MQ message counters by counter, each group in time order."""
     in_order = (readings[key] for key in sorted(readings))
     return [list(history) for _, history in groupby(in_order, _counter_key)]
 
 
 def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]]:
-    """Derive the message count of each object and interval from readings of MQ counters."""
     totals: dict[tuple[Any, ...], Row] = {}
     for history in _group_by_counter(readings):
         # With `readings` as the second argument, every pair of readings is used.
@@ -192,19 +184,7 @@ def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dic
     return totals
 
 
-def _counter_key(reading: Row) -> tuple[str, ...]:
-    """Return the queue manager, object and counter name that a counter reading belongs to."""
-    return tuple(reading[column] for column in _COUNTER)
-
-
-def _reading_key(reading: Row) -> tuple[Any, ...]:
-    """Return the key of an MQ counter's reading: queue manager, object, counter and time."""
-    return (*_counter_key(reading), reading[loading.AT])
-
-
 class _Differences(NamedTuple):
-    """The message counts between a counter's readings, and how often the counter restarted."""
-
     counts: list[Row]
     restarts: int
 
@@ -236,7 +216,6 @@ def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
 
 
 def _count_between(before: Row, after: Row) -> Iterator[Row]:
-    """Yield the count between two consecutive readings of a counter that has not restarted."""
     messages = after[loading.VALUE]
     # With SINCE_LAST, the reading is already a count since the previous one.
     if not after[loading.SINCE_LAST]:
@@ -246,12 +225,10 @@ def _count_between(before: Row, after: Row) -> Iterator[Row]:
 
 
 def _count_since_start(reading: Row) -> Iterator[Row]:
-    """Yield the count from when a counter began until this reading."""
     return _count_row(reading, reading[loading.BEGAN], reading[loading.VALUE], reading[c.SOURCE])
 
 
 def _is_same_run(before: Row, after: Row) -> bool:
-    """Return whether two readings show no sign that the counter restarted between them."""
     has_same_start = before[loading.BEGAN] == after[loading.BEGAN]
     return bool(has_same_start and before[loading.VALUE] <= after[loading.VALUE])
 
@@ -262,12 +239,10 @@ def _count_row(
     """Yield a row that counts an MQ object's messages from `begin` until a counter was read.
 
     Nothing is yielded if that interval is empty.
-
-    The row takes its object and its end from `reading`.
     """
     if begin < reading[loading.AT]:
         yield {
-            **{column: reading[column] for column in _OBJECT},
+            **pick(reading, _OBJECT),
             FROM: begin,
             TO: reading[loading.AT],
             COUNT: messages,

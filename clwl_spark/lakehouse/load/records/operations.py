@@ -152,7 +152,6 @@ def operations_table(
 def _as_rejects(
     events: Sequence[ActivityEvent], fields: Mapping[str, Sequence[Any]], errors: RowErrors
 ) -> list[RejectedRecord]:
-    """Describe each invalid call by its event's line, its verb and its object."""
     rejects = []
     for row, reason in sorted(errors.items()):
         event = events[fields[EVENT][row]]
@@ -177,10 +176,6 @@ def _clear_warning_reasons(
 
 
 def _event_columns(events: Sequence[ActivityEvent], indices: pa.Array) -> dict[str, pa.Array]:
-    """Return each traced MQI call's queue manager, connection and other event fields as columns.
-
-    `indices` has the index of each call's event.
-    """
     cells = zip(*events, strict=True)
     return {
         name: _to_arrow(values, SCHEMA.field(name).type).take(indices)
@@ -323,7 +318,6 @@ def _opened_at(fields: Mapping[str, Sequence[Any]]) -> pa.Array:
 
 
 def _to_arrow(values: Sequence[Any], arrow_type: pa.DataType) -> pa.Array:
-    """Build an Arrow array of the given type; names are dictionary-encoded."""
     if arrow_type == _NAME:
         return pa.array(values, pa.string()).dictionary_encode()
     return pa.array(values, arrow_type)
@@ -352,10 +346,7 @@ def _convert_column(name: str, values: Sequence[Any], errors: RowErrors) -> pa.A
 
 
 def _name_column(name: str, values: Sequence[Any], types: set[type], errors: RowErrors) -> pa.Array:
-    """Convert MQ names to an Arrow dictionary array without trailing blanks; blank becomes null.
-
-    `types` are the Python types that occur among the values.
-    """
+    """Convert MQ names to an Arrow dictionary array without trailing blanks; blank becomes null."""
     is_text = types <= {str, type(None)}
     try:
         texts = values if is_text else _parse_each(name, values, _parse_name, errors)
@@ -405,7 +396,6 @@ def _int32_column(
 
 
 def _parse_number(value: object) -> int | None:
-    """Parse a trace field as an integer: a number, text, or a JSON object with a value."""
     if isinstance(value, dict):
         # A constant has its number under "value", and a set of option flags under "options".
         value = value["value"] if "value" in value else value.get("options")
@@ -428,7 +418,6 @@ def _parse_identifier(value: object) -> bytes | None:
 
 
 def _parse_name(value: object) -> str | None:
-    """Parse a trace field as a name: text, a number, or a JSON object with a name or a value."""
     if isinstance(value, dict):
         value = value.get("name", value.get("value"))
     if type(value) is int:
@@ -444,8 +433,6 @@ def _operation_times(
     """Return each traced MQI call's time, and whether it has microsecond precision.
 
     An invalid time rejects a put. The local times of other calls are left to `_date_other_calls`.
-
-    `options` has each call's put options.
     """
     exact_times = _exact_times_of_all_puts(fields)
     if exact_times is not None:
@@ -557,19 +544,16 @@ class Connections:
 
 
 def _dictionary_codes(names: pa.DictionaryArray) -> Longs:
-    """Return the indices of a dictionary array, with -1 for null."""
     indices: Longs = pc.fill_null(names.indices, -1).to_numpy().astype(np.int64)
     return indices
 
 
 def int_column(table: pa.Table, name: str, absent: int = 0) -> Longs:
-    """Return an integer column as a NumPy array, with `absent` in place of null."""
     numbers: Longs = pc.fill_null(table[name], absent).to_numpy().astype(np.int64)
     return numbers
 
 
 def run_starts(ordered: Longs) -> Mask:
-    """Return a mask of the positions where a sorted array's value changes, including the first."""
     is_first = np.ones(len(ordered), dtype=np.bool_)
     is_first[1:] = np.diff(ordered) != 0
     return is_first
@@ -629,8 +613,6 @@ def _are_in_order(codes: Longs, sequence: Longs, last: dict[int, int]) -> bool:
     """Return whether activity trace's event sequence numbers never decrease within a connection.
 
     `last` has each connection's last number in the earlier slices, and is updated.
-
-    `codes` has each call's connection number, and `sequence` its number from `event_order`.
     """
     by_connection = np.argsort(codes, kind="stable")
     codes = codes[by_connection]

@@ -195,7 +195,6 @@ def _build_valid_rows(name: str, rows: list[_LineRow], rejects: list[RejectedRec
 
 
 def _rows_to_arrow(name: str, rows: list[dict[str, Any]]) -> pa.Table:
-    """Convert dict rows to Arrow with the schema of the Delta table `name`."""
     table = TABLES[name]
     return pa.Table.from_pylist(rows, table.arrow(table.names))
 
@@ -376,7 +375,6 @@ def read_parts(parts: Sequence[FilePart]) -> Iterator[tuple[FilePart, RecordedRo
 
 
 def read_part(part: FilePart) -> RecordedRows:
-    """Parse one byte range of a file of MQ traces, events or statistics into rows."""
     data = part.data
     if data is None:
         with part.path.open("rb") as file:

@@ -6,10 +6,8 @@ has both itself. The operations are scanned once, and only the open handles are 
 An operation is referred to by its row in the whole trace; -1 means none. An "attempt" is a put, or
 a failed MQOPEN for output.
 
-An operation's `kind >= OperationKind.PUT` if it is an MQPUT or an MQPUT1. `FILE` is the index of
-its file, and `IS_EXACT` means that its time has microseconds. `BY_SENDER` and `BY_CLUSTER` mean
-that a sending channel or a cluster receiver made the call. `INBOUND` is the name of the receiving
-channel that made it, and is null for any other caller.
+`BY_SENDER` and `BY_CLUSTER` mean that a sending channel or a cluster receiver made the call.
+`INBOUND` names the receiving channel that made it, and is null for any other caller.
 
 Source: IBM MQ documentation, "Application activity trace message reference"; MQOO_*, MQPMO_*.
 """
@@ -243,7 +241,6 @@ class _HandleWalk:
             self._count_clock_setbacks(connection[is_attempt], time[is_attempt])
 
     def left_open(self) -> Longs:
-        """Return the rows of the MQOPENs whose handles are open now."""
         return np.array(sorted(self._open_at.values()), np.int64)
 
     def _find_open_rows(self, handle: Longs, change: Longs, rows: Longs) -> Longs:
@@ -284,7 +281,6 @@ class _HandleWalk:
         return in_original_order
 
     def _count_clock_setbacks(self, connection: Longs, time: Longs) -> None:
-        """Count the puts that are earlier than the previous put in their connection."""
         order = np.argsort(connection, kind="stable")
         connection = connection[order]
         time = time[order]
@@ -322,9 +318,6 @@ def _assign_open_ids(operations: pa.Table, opened: Longs, left_open: Longs) -> L
 
     The ID is a hash of the connection, handle and time. The result has an element for every
     operation, which is 0 for all the others.
-
-    `opened` has the row of each put's MQOPEN, and `left_open` the rows of the MQOPENs that no
-    MQCLOSE follows.
     """
     # An MQOPEN needs an ID if a put uses it, or if it is still open, because a later trace may have
     # its puts.
@@ -370,7 +363,6 @@ def _separate_equal_opens(keys: pa.Table, ids: Longs, is_used: Mask, shared_ids:
 
 
 def row_tuples(operations: pa.Table, rows: NDArray[np.int64]) -> list[tuple[Any, ...]]:
-    """Return the values of the given rows as tuples."""
     return column_tuples(operations.take(pa.array(rows)), *operations.column_names)
 
 
@@ -528,7 +520,6 @@ class _TraceCollector:
         self._unopened += int(np.count_nonzero(lacks_open & has_name))
 
     def _write(self, rows: pa.Table, is_message: Mask, is_route: Mask, is_exact: Mask) -> None:
-        """Append some rows to the messages and to the routes, and note each route's message."""
         first_message = self._messages.rows
         self._messages.write(as_messages(slice_or_filter(rows, is_message)))
         self._is_exact[first_message : self._messages.rows] = is_exact[is_message]
@@ -544,7 +535,6 @@ class _TraceCollector:
         self._message_of[new_routes] = message_number[is_route]
 
     def _count_by_file(self, files: Longs) -> Longs:
-        """Count the rows from each input file, given every row's file index."""
         return np.bincount(files, minlength=len(self._file_names)).astype(np.int64)
 
     def _fetch_opens(self, opened: Longs) -> pa.Table:
@@ -571,13 +561,11 @@ class _TraceCollector:
         return pa.array(ids, mask=~is_put)
 
     def _with_source(self, rows: pa.Table) -> pa.Table:
-        """Give traced puts file:line as their source."""
         names = self._file_names.take(rows[FILE].combine_chunks())
         lines = rows[LINE].combine_chunks().cast(pa.string())
         return rows.append_column(c.SOURCE, pc.binary_join_element_wise(names, lines, ":"))
 
     def result(self) -> ActivityRows:
-        """Return all messages, destinations and rejects collected from the activity trace."""
         messages = self._messages.table()
         routes = self._routes.table()
         return ActivityRows(
@@ -627,7 +615,6 @@ def slice_or_filter(table: pa.Table, mask: Mask) -> pa.Table:
 
 
 def _is_not_null(column: pa.ChunkedArray) -> Mask:
-    """Return a NumPy mask of an Arrow column's non-null values."""
     is_valid: Mask = column.is_valid().to_numpy()
     return is_valid
 
@@ -735,8 +722,6 @@ def _object_qmgr(
     name is inferred: a reply names its target, so it is the queue manager that the reply went to.
     That does not hold if the queue name resolved to another one, because a queue definition then
     chose the destination.
-
-    `queue` has the names that the puts opened.
     """
     is_put = pc.equal(puts[KIND], OperationKind.PUT.value)
     lacks_open = pc.and_(is_put, opens["openoptions"].is_null())
@@ -748,7 +733,6 @@ def _object_qmgr(
 
 
 def _is_persistent(puts: pa.Table) -> pa.ChunkedArray:
-    """Return each put's persistence; null if it is left to the queue's definition."""
     is_stated = pc.is_in(puts["persistence"], pa.array([0, 1], pa.int32()))
     return pc.if_else(is_stated, pc.equal(puts["persistence"], 1), None)
 
@@ -761,17 +745,14 @@ _TOPIC_NAMES: Final = ("resolvedobjectstring", "objectstring", "objectname")
 
 
 def _string_column(table: pa.Table, name: str) -> pa.ChunkedArray:
-    """Return an Arrow table's column cast to plain strings."""
     return table[name].cast(pa.string())
 
 
 def _is_topic(operations: pa.Table) -> pa.ChunkedArray:
-    """Return a mask of the traced MQI calls whose object is a topic."""
     return pc.is_in(_string_column(operations, "objecttype"), pa.array(_TOPICS))
 
 
 def _has_option(options: pa.ChunkedArray, flag: int) -> pa.ChunkedArray:
-    """Return whether each MQI options value has the bit `flag` set."""
     return pc.not_equal(pc.bit_wise_and(options, flag), 0)
 
 
@@ -794,12 +775,10 @@ def as_messages(rows: pa.Table) -> pa.Table:
 
 
 def as_rows_of(table: Table, rows: pa.Table) -> pa.Table:
-    """Shape Arrow rows to a table's schema; missing columns are null."""
     return in_schema(rows, table.arrow(table.names))
 
 
 def _reject_nameless_puts(puts: pa.Table) -> list[tuple[int, int, str, str]]:
-    """Build a reject (file, line, text, reason) for each of these traced puts without an object."""
     why = (
         "the traced put has no object name, and the trace does not include the MQOPEN for its "
         "handle. Start the trace before the application opens the queue"

@@ -1,9 +1,4 @@
-"""Find the rows that were written to a catalog's Delta table, without reading the older ones.
-
-The rows of a `table_history.Run` are read from the data files that it added, or from Delta's change
-data feed.
-
-"""
+"""Find the rows that were written to a catalog's Delta table, without reading the older ones."""
 
 import posixpath
 import re
@@ -65,7 +60,6 @@ class CatalogTable:
         return str(self.detail.id)
 
     def is_gone(self, error: Exception) -> bool:
-        """Return whether an error means that an old version or its files were cleaned up."""
         is_from_spark = isinstance(error, PySparkException | Py4JJavaError)
         return is_from_spark and bool(_GONE.search(str(error)))
 
@@ -80,11 +74,7 @@ class CatalogTable:
         return History({row.version: Change.of_history_row(row.asDict()) for row in commits})
 
     def rows_at(self, version: int, field: str = "", times: TimeRanges = ALWAYS) -> DataFrame:
-        """Return the table's rows at a version.
-
-        If `field` is a timestamp column, only the rows that can have a put time within `times` are
-        returned.
-        """
+        """Return the table's rows at a version."""
         rows = self.spark.read.option("versionAsOf", version).table(self.sql_name)
         field_type = dict(rows.dtypes).get(field, "")
         if not field_type.startswith("timestamp"):

@@ -49,6 +49,7 @@ from clwl_spark.lakehouse.load.tabular.own_values import QUOTED_VALUE
 from clwl_spark.lakehouse.runs.intake.stream import ANY_AGE
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.spark.conf import ONE_JOB_ROWS, capabilities, tuned_for, with_settings
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -112,9 +113,9 @@ def add_frame_puts(
     # Reduce the table and the sample to the fields that are mapped or kept.
     kept = KeptFields(FileTable(sample), options.kept)
     wanted = {*fields.values(), *kept.fields.values()}
-    used_fields = [name for name in rows.columns if name in wanted]
+    used_fields = among(rows.columns, wanted)
     file.fields = fields
-    file.unused = [name for name in filled_fields if name not in used_fields]
+    file.unused = other_than(filled_fields, *used_fields)
     file.kept_types = kept.types | long_number_types(rows, kept.fields)
     rows = rows.select(*map(quoted_column, used_fields))
     sample = sample.select(used_fields)
@@ -149,7 +150,7 @@ def _fields_with_values(rows: DataFrame, sample: pa.Table) -> list[str]:
         with tuned_for(rows.sparkSession, ONE_JOB_ROWS):
             (counts,) = rows.agg(*(F.count(quoted_column(name)) for name in empty_fields)).collect()
         empty_fields = [name for name, count in zip(empty_fields, counts, strict=True) if not count]
-    return [name for name in rows.columns if name not in empty_fields]
+    return other_than(rows.columns, *empty_fields)
 
 
 @dataclass
@@ -186,12 +187,10 @@ class _Report:
         self.warnings = _merge_warnings([*self.warnings, *batch.warnings])
 
     def to_text(self) -> str:
-        """Return the report as JSON text, which `from_json` reads after it is parsed."""
         return json.dumps(vars(self), default=asdict)
 
     @classmethod
     def from_json(cls, document: Mapping[str, Any]) -> "_Report":
-        """Rebuild a report from the parsed result of `to_text`."""
         return cls(
             document["partition"],
             Counter(document["totals"]),
@@ -204,11 +203,7 @@ class _Report:
 
 @dataclass(frozen=True)
 class _Converter:
-    """Converts one partition. The last column of its input numbers the rows.
-
-    `name` and `part` are those of the table's `LoadFile`, and `sample` has the rows from which the
-    driver mapped the fields.
-    """
+    """Converts one partition. The last column of its input numbers the rows."""
 
     name: str
     part: NewPart
@@ -318,7 +313,6 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
 def _add_findings(
     file: LoadFile, reports: Sequence[_Report], first_rows: Mapping[int | None, int]
 ) -> None:
-    """Give `file` the partitions' warnings, skipped records and ambiguous local times."""
     warnings = []
     for report in reports:
         for warning in report.warnings:
@@ -342,12 +336,10 @@ def _separate_closes(calls: DataFrame) -> tuple[DataFrame, DataFrame]:
 
 
 def _collect_json(converted: DataFrame, column: str) -> list[dict[str, Any]]:
-    """Collect and parse the JSON documents in one column of the executors' output."""
     return [json.loads(row[column]) for row in converted.select(column).dropna().collect()]
 
 
 def _row_number(row_id: int, first_rows: Mapping[int | None, int]) -> int:
-    """Convert a `monotonically_increasing_id` to the row's number in the whole table."""
     partition, row = divmod(row_id, 1 << _PARTITION_SHIFT)
     return first_rows[partition] + row
 
@@ -369,7 +361,6 @@ def read_catalog_table(
     try:
         source = CatalogTable.open(lake.spark, name)
         advice = ""  # It is a Delta table, so a later error has another cause.
-        # With _READING, an old version is read for as long as it has its files, and never in part.
         with with_settings(lake.spark, _READING):
             return TableReader(lake, source, add_frame_puts, loaded, options).read()
     except PythonException:

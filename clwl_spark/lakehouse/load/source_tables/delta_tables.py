@@ -151,7 +151,6 @@ class FolderTable:
         self._commits: dict[int, Actions] = {}
 
     def is_gone(self, error: Exception) -> bool:
-        """Return whether an error means that an old version or its files were cleaned up."""
         if isinstance(error, FileNotFoundError):
             return True
         # delta-rs raises the same class when the object store fails, which is not a cleanup.
@@ -193,17 +192,11 @@ class FolderTable:
         )
 
     def _fits_layout(self, version: int, schema: pa.Schema, partitions: list[str]) -> bool:
-        """Return whether a version has only columns of `schema`, and these partition columns."""
         table = self._table_at(version)
         has_same_columns = all(field in list(schema) for field in arrow_schema(table))
         return has_same_columns and table.metadata().partition_columns == partitions
 
     def rows_at(self, version: int, field: str = "", times: TimeRanges = ALWAYS) -> pa.Table:
-        """Return the table's rows at a version.
-
-        If `field` is a timestamp column, only the rows that can have a put time within `times` are
-        returned.
-        """
         table = self._table_at(version)
         schema = arrow_schema(table)
         condition = self._is_in_partition
@@ -221,7 +214,6 @@ class FolderTable:
         return self._table
 
     def _actions(self, version: int, kind: str) -> list[AddedFile]:
-        """Return a commit's log actions of one kind, such as "add" or "metaData"."""
         return [action[kind] for action in self._commits[version] if kind in action]
 
     def _files_of(self, run: Run) -> list[AddedFile]:
@@ -243,13 +235,11 @@ def _identifier(name: str) -> str:
 
 
 def _has_value(column: str, value: str) -> str:
-    """Return an SQL condition that selects a partition, given the name of its folder."""
     text = "'" + value.replace("'", "''") + "'"
     return f"{_identifier(column)} {'IS NULL' if value == _NULL_PARTITION else f'= {text}'}"
 
 
 def _is_during(field: pa.Field, times: TimeRanges) -> str:
-    """Return an SQL condition that selects the rows whose put time can be within `times`."""
     column = _identifier(field.name)
     conditions = []
     # The ranges are wider for a column without a time zone.

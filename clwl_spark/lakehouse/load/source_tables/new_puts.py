@@ -160,7 +160,6 @@ class TableReader(Generic[Rows]):
 
         loaded_version = file.part.start - 1
         history = self.source.history(loaded_version) if file.part.start else None
-        # `written` has the rows written since the last load, or is None if they cannot be read.
         written = history and self._read_written(history)
         # Every appended row is a new put only if the table has never had anything but appends.
         # Rows that were deleted before the last load may now have been appended again.
@@ -184,7 +183,6 @@ class TableReader(Generic[Rows]):
         return file
 
     def _with_all_rows(self, file: LoadFile) -> LoadFile:
-        """Add all rows of the newest version to an empty file, and return it."""
         self.convert(file, self.source.rows_at(self.source.version), self.options)
         return file
 
@@ -225,7 +223,6 @@ class TableReader(Generic[Rows]):
         ]
 
     def _empty_file(self) -> LoadFile:
-        """Return a `LoadFile` without rows, which records the versions that are loaded."""
         part = self.loaded.new_part(self._hashes, self.options.bounds.name)
         return LoadFile(self.source.name, part, self.source.version + 1)
 
@@ -345,11 +342,7 @@ class TableReader(Generic[Rows]):
     def _compare(
         self, file: LoadFile, parts: Mapping[int, LoadFile], times: TimeRanges
     ) -> Comparison:
-        """Compare the puts of some versions with the lake, and give `file` the new ones.
-
-        `parts` has the converted rows of each version, and only the puts within `times` are
-        compared.
-        """
+        """Compare the puts of some versions with the lake, and give `file` the new ones."""
         times = self._since_horizon(times)
         is_large = any(part.frames for part in parts.values())
         # New puts that stay on the executors are taken from the comparison, so it needs all their
@@ -410,7 +403,6 @@ class TableReader(Generic[Rows]):
         return stored.select(*COMPARED)
 
     def _is_from_table(self) -> Column:
-        """Return the condition that an earlier load of this table supplied a stored row."""
         load_ids = sorted({load[loading.LOAD_ID] for load in self._table_loads})
         is_from_table = F.col(loading.LOAD_ID).isin(load_ids)
         if any(load[loading.TRANSACTION_ID] is None for load in self._table_loads):
@@ -449,7 +441,6 @@ class TableReader(Generic[Rows]):
         file.rejects = rejects
 
     def _rejected_hashes(self) -> list[str]:
-        """Return the hash of each row that earlier loads of this table rejected."""
         names = sorted({load[loading.FILE] for load in self._table_loads})
         rejects = self.lake.in_memory(LOAD_REJECTS.name, loading.FILE, names, names=[loading.HASH])
         hashes: list[str] = rejects[loading.HASH].to_pylist()
@@ -463,11 +454,7 @@ class TableReader(Generic[Rows]):
         *,
         may_have_gap: bool,
     ) -> None:
-        """Add a doubt and a warning for each thing that the comparison could not settle.
-
-        `may_have_gap` means that rows may have been written and deleted again before any load saw
-        them.
-        """
+        """Add a doubt and a warning for each thing that the comparison could not settle."""
         # These puts differ only in the user's kept columns, which is a warning but not a doubt.
         if comparison.relabelled:
             file.warnings.append(changed_values_warning(file.name, comparison.relabelled.puts))
@@ -532,10 +519,7 @@ def _versions_with_removed_rows(history: History | None) -> Sequence[int]:
 def _may_have_gap(
     file: LoadFile, versions: _Versions, comparison: Comparison, history: History | None
 ) -> bool:
-    """Return whether rows may have been written and removed again before any load saw them.
-
-    `file` has the new puts that the `comparison` found.
-    """
+    """Return whether rows may have been written and removed again before any load saw them."""
     # Rows can be missed only if part of the table's past is unreadable: its log, or an old version.
     has_lost_log = history is None and file.part.start > 0
     has_lost_version = len(versions.readable) < len(versions.parts)
@@ -551,11 +535,7 @@ def _may_have_gap(
 def _take_new_puts(
     file: LoadFile, parts: Mapping[int, LoadFile], comparison: Comparison, *, is_large: bool
 ) -> None:
-    """Replace a file's rows by the new puts that a comparison found.
-
-    `parts` has the converted rows of each compared version. If `is_large`, the puts stay on the
-    executors.
-    """
+    """Replace a file's rows by the new puts that a comparison found."""
     count = comparison.count
     # The puts that are dropped here are reported as loaded before.
     file.loaded_before += max(file.counts.get(MESSAGES.name, 0) - count, 0)

@@ -166,7 +166,6 @@ def _as_tally(totals: Row) -> Tally | None:
 
 
 def has_equal_puts(puts: DataFrame) -> bool:
-    """Return whether several puts have the same identity."""
     copies = _with_keys(puts).groupBy(*_identity()).count()
     return not copies.where(F.col("count") > 1).isEmpty()
 
@@ -178,7 +177,6 @@ def _with_keys(puts: DataFrame) -> DataFrame:
 
 
 def _identity() -> list[Column]:
-    """Return the columns that identify a put. Its put_seq counts only if it has no ID."""
     number = F.when(F.isnull(_ID), F.col(_NUMBER))
     return [F.col(c.QMGR), F.col(c.PUT_TIME), F.col(_ID), number]
 
@@ -205,7 +203,6 @@ def _pair(rows: DataFrame, columns: tuple[str, ...], match: str, is_eligible: Co
 
 
 def _tally(condition: Column) -> Column:
-    """Return an aggregate with the fields of `Tally`, for the puts that meet a condition."""
     time = F.when(condition, F.unix_micros(c.PUT_TIME))
     return F.struct(
         F.count(time).alias("puts"), F.min(time).alias("first"), F.max(time).alias("last")

@@ -61,7 +61,6 @@ class Change(NamedTuple):
 
     @classmethod
     def _of(cls, commit: Commit, info: CommitInfo) -> "Change":
-        """Decide a commit's effect from the log's classification of it, and from its metrics."""
         if not commit.changes_rows:
             return cls(Effect.NONE, 0)
         if commit.is_append:

@@ -3,9 +3,6 @@
 Converting every row in Python costs several times as much as storing it. Names and options repeat,
 so the converter gets each distinct combination of them, with the extremes of its numbers and times.
 If it changes none of those, Spark stores the rows as they are.
-
-Such rows are "tidy". `fields` maps each column of `messages` to one of the user's. LINE gives the
-order of the rows.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -129,7 +126,6 @@ def _count_unchanged(extremes: DataFrame, check: "_Check") -> int | None:
 def _as_messages(
     rows: DataFrame, fields: Mapping[str, str], kept: Mapping[KeptColumn, str]
 ) -> DataFrame:
-    """Give tidy rows the columns of `messages`, with blank text as null, and LINE."""
     # put_seq stays null unless a field supplies it.
     columns = {c.PUT_SEQ: F.lit(None).cast(_TYPES[c.PUT_SEQ])}
     if kept:
@@ -187,10 +183,7 @@ def _extreme_rows(rows: DataFrame, fields: Mapping[str, str]) -> DataFrame:
 
 @dataclass(frozen=True)
 class _Check:
-    """Converts some rows as a load would, and compares them with the result.
-
-    `name` and `part` are those of the table's `LoadFile`.
-    """
+    """Converts some rows as a load would, and compares them with the result."""
 
     name: str
     part: NewPart

@@ -125,37 +125,30 @@ def numbered_name(prefix: str, value: Column, count: int) -> Column:
 
 
 def generated_qmgr_name(spec: GenerateSpec, qmgr: Column) -> Column:
-    """Return the name of a synthetic queue manager from its number, such as QM01."""
     return numbered_name("QM", qmgr, spec.qmgrs)
 
 
 def generated_cluster_name(spec: GenerateSpec, cluster: Column) -> Column:
-    """Return the name of a synthetic cluster from its number, such as CLUS1."""
     return numbered_name("CLUS", cluster, spec.clusters)
 
 
 def generated_queue_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Return the name of a synthetic cluster queue from its number, such as Q01."""
     return numbered_name("Q", queue, spec.queues)
 
 
 def generated_alias_name(spec: GenerateSpec, queue: Column) -> Column:
-    """Return the name of a synthetic cluster queue's QALIAS, such as A.Q01."""
     return numbered_name("A.Q", queue, spec.queues)
 
 
 def has_alias(spec: GenerateSpec, queue: Column) -> Column:
-    """Return a condition that picks the random fraction of synthetic queues with a QALIAS."""
     return in_random_share(random_number(spec, "alias", queue), spec.aliases)
 
 
 def generated_topic_name(spec: GenerateSpec, topic: Column) -> Column:
-    """Return the name of a synthetic topic object from its number, such as T1."""
     return numbered_name("T", topic, spec.topics)
 
 
 def generated_topic_string(spec: GenerateSpec, topic: Column) -> Column:
-    """Return the TOPICSTR of a synthetic topic object from its number, such as clwl/T1."""
     return F.concat(F.lit("clwl/"), generated_topic_name(spec, topic))
 
 
@@ -187,7 +180,6 @@ def uses_slot(spec: GenerateSpec, qmgr: Column, slot: Column) -> Column:
 
 
 def count_home_members(spec: GenerateSpec, cluster: Column) -> Column:
-    """Return how many synthetic queue managers have this cluster as their primary one."""
     # Queue managers are dealt to the clusters in turn, so the first clusters can have one more.
     return floor_div(F.lit(spec.qmgrs + spec.clusters - 1) - cluster, spec.clusters)
 
@@ -217,7 +209,6 @@ def host_number(spec: GenerateSpec, object_no: Column, instance: Column) -> Colu
 
 
 def generated_snapshot_id(spec: GenerateSpec) -> Column:
-    """Return the ID of a row's synthetic topology snapshot, such as S1."""
     return numbered_name("S", F.col(SNAPSHOT_NO), spec.snapshots)
 
 
@@ -320,13 +311,11 @@ def generate_subscriptions(spark: SparkSession, spec: GenerateSpec) -> DataFrame
 
 
 def _is_direct(spec: GenerateSpec, topic: Column) -> Column:
-    """Return whether a synthetic topic has CLROUTE(DIRECT), as half of a cluster's topics do."""
     # The quotient is the topic's position within its cluster, and every second one is DIRECT.
     return floor_div(topic, spec.clusters) % F.lit(2) == F.lit(1)
 
 
 def _is_in_topic_cluster(spec: GenerateSpec, topic: Column, qmgr: Column) -> Column:
-    """Return whether a synthetic queue manager is a member of a topic's cluster."""
     cluster = topic % F.lit(spec.clusters)
     at_home = cluster_in_slot(spec, qmgr, 0) == cluster
     second = (cluster_in_slot(spec, qmgr, 1) == cluster) & uses_slot(spec, qmgr, F.lit(1))
@@ -342,7 +331,6 @@ _MAX_MRUC: Final = 8
 
 
 def generate_snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate the synthetic `snapshots` table: one topology snapshot per interval."""
     start = F.lit(spec.start_micros)
     offset = F.col(SNAPSHOT_NO) * F.lit(spec.interval_micros)
     columns = {
@@ -357,7 +345,6 @@ def generate_snapshots(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def generate_queue_managers(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate a row per snapshot and synthetic queue manager, some with a CLWLMRUC of 1..8."""
     qmgr = F.col(QMGR_NO)
     owner = generated_qmgr_name(spec, qmgr)
     mruc = (draw_below(random_number(spec, "mruc", qmgr), _MAX_MRUC) + 1).cast("int")
@@ -464,7 +451,6 @@ def _generate_aliases(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Enumerate synthetic CLUSRCVRs: a row of indices per snapshot, member, cluster and channel."""
     sizes = {
         SNAPSHOT_NO: spec.snapshots,
         QMGR_NO: spec.qmgrs,
@@ -475,7 +461,6 @@ def _receiver_grid(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate synthetic status rows for the CLUSSDRs between members, omitting INACTIVE ones."""
     sender = F.col(QMGR_NO)
     slot = F.col(SLOT)
     cluster = cluster_in_slot(spec, sender, slot)
@@ -511,7 +496,6 @@ def _sender_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
 
 
 def _receiver_status(spark: SparkSession, spec: GenerateSpec) -> DataFrame:
-    """Generate a synthetic status row per snapshot and CLUSRCVR, omitting INACTIVE ones."""
     qmgr = F.col(QMGR_NO)
     slot = F.col(SLOT)
     cluster = cluster_in_slot(spec, qmgr, slot)
@@ -556,7 +540,6 @@ def _draw_status(spec: GenerateSpec, *key: Column) -> Column:
 
 
 def _draw_use_queue(spec: GenerateSpec, *key: Column) -> Column:
-    """Draw a synthetic queue's CLWLUSEQ: QMGR, or ANY or LOCAL for a configured fraction."""
     is_non_default = in_random_share(random_number(spec, "useq?", *key), spec.non_default)
     is_any = draw_below(random_number(spec, "useq", *key), 2) == 0
     use_queue = vocabulary.UseQueue
@@ -638,7 +621,6 @@ def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _assign_round_robin(numbered: DataFrame, senders: int) -> DataFrame:
-    """Give each synthetic message its sending queue manager and put_seq, in round robin."""
     message = F.col(ID)
     sequence = floor_div(message, senders) + F.lit(1)
     return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
@@ -674,7 +656,6 @@ def _assign_objects(opened: DataFrame, spec: GenerateSpec) -> DataFrame:
 
 
 def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
-    """Return the Spark expression for each column of a synthetic row of `messages`."""
     # One draw gives both the persistence and, from its higher bits, the length.
     body = random_number(spec, "body", F.col(ID))
     micros = F.floor(F.col(ID) * F.lit(spec.put_interval_micros)).cast("long")
@@ -698,7 +679,6 @@ def _message_columns(spec: GenerateSpec) -> dict[str, Column]:
 
 
 def _object_name(spec: GenerateSpec) -> Column:
-    """Return what a synthetic put opens: a queue, an alias, an unknown queue or a topic string."""
     queue = generated_queue_name(spec, F.col(_OBJECT))
     by_alias = has_alias(spec, F.col(_OBJECT)) & (_draw_per_open(spec, "alias", 2) == F.lit(1))
     if spec.aliases:
@@ -713,7 +693,6 @@ def _object_name(spec: GenerateSpec) -> Column:
 
 
 def _object_qmgr(spec: GenerateSpec) -> Column:
-    """Return a synthetic put's ObjectQMgrName: blank, or for some MQOPENs a host of the queue."""
     if not spec.named_qmgr:
         return F.lit("")
     host = host_number(spec, F.col(_OBJECT), _draw_per_open(spec, "instance", spec.instances))
@@ -722,7 +701,6 @@ def _object_qmgr(spec: GenerateSpec) -> Column:
 
 
 def _draw_bind(spec: GenerateSpec) -> Column:
-    """Draw a synthetic MQOPEN's bind option: ON_GROUP, ON_OPEN or the configured default."""
     # `_is_group` uses the same random number, so this share includes all ON_GROUP opens. They are
     # matched first below, which leaves the share `on_open` for ON_OPEN.
     binds_on_open = _in_share_of_opens(spec, "bind", spec.on_group + spec.on_open)
@@ -734,24 +712,20 @@ def _draw_bind(spec: GenerateSpec) -> Column:
 
 
 def _is_group(spec: GenerateSpec) -> Column:
-    """Return whether a synthetic MQOPEN puts a message group, and so binds ON_GROUP."""
     return _in_share_of_opens(spec, "bind", spec.on_group)
 
 
 def _in_share_of_opens(spec: GenerateSpec, purpose: str, share: float) -> Column:
-    """Return a condition that holds for all puts of a random fraction of synthetic MQOPENs."""
     if share in (0, 1):
         return F.lit(share == 1)
     return in_random_share(random_number(spec, purpose, F.col(_OPEN_DRAW)), share)
 
 
 def _draw_per_open(spec: GenerateSpec, purpose: str, limit: Column | int) -> Column:
-    """Draw a number in 0..limit-1 that is the same for all puts of a synthetic MQOPEN."""
     return draw_below(random_number(spec, purpose, F.col(_OPEN_DRAW)), limit)
 
 
 def _build_identifier(spec: GenerateSpec, prefix: str, number: Column) -> Column:
-    """Build a synthetic 24-byte MsgId or GroupId from a prefix, the sender's name and a counter."""
     qmgr = F.rpad(generated_qmgr_name(spec, F.col(_SENDER)), _QMGR_PART, " ")
     text = F.concat(F.lit(prefix), qmgr)
     counter = F.unhex(F.lpad(F.hex(number), 16, "0"))

@@ -132,7 +132,6 @@ class GenerateSpec:
 
     @property
     def sender_count(self) -> int:
-        """The number of queue managers that put synthetic messages."""
         return self.qmgrs if self.senders is None else self.senders
 
     @property
@@ -154,7 +153,6 @@ class GenerateSpec:
 
 
 def _reject(message: str, *, when: bool) -> None:
-    """Raise `SettingsError` with the message if `when` is true."""
     if when:
         raise SettingsError(f"invalid options for generate: {message}")
 

@@ -80,7 +80,6 @@ class Unpacker:
         self.rejects.append(LoadReject(name, line=0, hash="", reason=reason))
 
     def _extract_members(self, file: IO[bytes], name: str) -> Iterator[PlainFile]:
-        """Copy each member of an archive to a temporary file, and each sheet of a workbook."""
         for member in read_members(file, name):
             if "/_delta_log/" in member.name.removeprefix(name):
                 raise ArchiveError(
@@ -117,7 +116,6 @@ class Unpacker:
         return tables
 
     def _convert_to_csv(self, name: str, workbook: Path) -> list[PlainFile]:
-        """Run `sheet_reader` on a workbook, and return a file for each sheet."""
         folder = Path(tempfile.mkdtemp(dir=self.folder))
         reader = subprocess.run(  # noqa: S603  (our own program and temporary files)
             [sys.executable, "-P", "-m", _READER, workbook, folder],
@@ -145,7 +143,6 @@ class Unpacker:
         ]
 
     def _has_puts(self, sheet: Path) -> bool:
-        """Return whether a sheet's header has a time column and a queue or topic column."""
         with sheet.open("rb") as file:
             names = find_header(file.read(HEADER_BYTES), self.user_mapping).cells
         return count_needed_columns(map(str.strip, names), self.user_mapping) == len(NEEDED)

@@ -70,7 +70,6 @@ def find_header(text: bytes, user_mapping: Mapping[str, str] | None = None) -> H
 
 
 def _field_names(header: Header, sample: list[str]) -> list[str]:
-    """Return unique column names from a CSV header, allowing for the rows' trailing separators."""
     names = [cell.strip().replace("\0", "") for cell in header.cells]
     # A header needs at least two names, and must end within the bytes that were searched for it.
     if not 1 < len(names) <= MAX_CELLS or header.end == HEADER_BYTES:

@@ -11,6 +11,7 @@ from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.load.spool import Longs
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.traffic.read import RejectedRecord
 
 LINES: Final = "\0line"
@@ -81,7 +82,7 @@ class FileTable:
     @property
     def fields(self) -> list[str]:
         """The input file's column names, without the added column of line numbers."""
-        return [name for name in self.rows.column_names if name != LINES]
+        return other_than(self.rows.column_names, LINES)
 
     def lines(self, rows: slice) -> Longs:
         """Return the line numbers in the input file of a range of rows."""

@@ -50,7 +50,6 @@ def read_file_table(
 
 
 def _read_parquet_or_arrow(data: Bytes) -> pa.Table:
-    """Read a Parquet or Arrow file; raise `UnreadableFileError` if it is damaged."""
     try:
         source = pa.BufferReader(pa.py_buffer(data))
         if data[:4] == PARQUET:
@@ -163,7 +162,6 @@ def read_appended_rows(
 
 
 def _ends_with_whole_line(loaded: bytes, appended: bytes, codec: str) -> bool:
-    """Return whether the loaded bytes end with a line end, and not in the middle of a CRLF."""
     if loaded.endswith("\n".encode(codec)):
         return True
     return loaded.endswith("\r".encode(codec)) and not appended.startswith(b"\n")
@@ -182,7 +180,6 @@ def file_as_utf8(data: Bytes, encoding: str | None = None) -> Bytes:
 
 
 def _blocks_of_lines(data: Bytes) -> Iterator[bytes]:
-    """Yield a file in large blocks that end at a line end."""
     start = 0
     while start < len(data):
         stop = end_of_line(data, start + _BLOCK)

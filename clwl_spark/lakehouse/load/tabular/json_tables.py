@@ -93,7 +93,6 @@ def _otlp_document(row: Row) -> Row:
 
 
 def _attribute_pairs(attributes: object) -> Iterator[tuple[str, object]]:
-    """Yield (key, value) from a span's attributes, given as a map, a list of pairs or JSON text."""
     attributes = _parse_if_json(attributes)
     if isinstance(attributes, Mapping):
         nested = attributes.get("attributes")  # An OTLP resource wraps its list in an object.
@@ -118,7 +117,6 @@ def _untyped(value: object) -> object:
 
 
 def _otlp_attribute(key: str, value: object) -> Row:
-    """Build an OTLP attribute with a boolean, integer or string value."""
     # A map of strings has booleans and numbers as text, so restore their types.
     word = value.lower() if isinstance(value, str) else ""
     value = _FLAGS.get(word, value)
@@ -146,7 +144,6 @@ def _drop_nulls(value: object) -> object:
 
 
 def _parse_if_json(value: object) -> object:
-    """Parse a string that is valid JSON; return any other value unchanged."""
     if not isinstance(value, str):
         return value
     try:
@@ -161,7 +158,6 @@ def _first_non_null(row: Row, names: Sequence[str]) -> object:
 
 
 def _letters_and_digits(name: str) -> str:
-    """Return a field name in lower case, with only its letters and digits."""
     return re.sub(r"[^a-z0-9]", "", name.lower())
 
 
@@ -273,7 +269,6 @@ class JsonRecords:
         self._move_to(end)
 
     def _records_in_list(self, outer: JsonRow, depth: int) -> Iterator[tuple[int, JsonRow]]:
-        """Yield the records in each item of the list at the cursor."""
         self._skip_character()
         for start in iter(self._next_token, "]"):
             value, end = self._peek(start)
@@ -311,7 +306,6 @@ class JsonRecords:
             yield line, outer | self._to_record(other_fields)
 
     def _is_complete_put(self, fields: JsonRow) -> bool:
-        """Return whether an object has fields for both a put's time and its object name."""
         return self._count_needed(tuple(flatten_objects(fields))) == len(NEEDED)
 
     def _read_member_name(self, start: str) -> str:
@@ -351,7 +345,6 @@ class JsonRecords:
         return may_be_wrapper and any(map(self._holds_puts, lists))
 
     def _is_like_put(self, value: object) -> bool:
-        """Return whether a JSON value is an object with a field for a put's time or queue name."""
         return isinstance(value, dict) and self._count_needed(tuple(flatten_objects(value))) > 0
 
     def _peek(self, start: str) -> tuple[object, int]:
@@ -435,7 +428,6 @@ class JsonRecords:
             self._extend_window(size)
 
     def _move_to(self, index: int) -> None:
-        """Move the JSON reader's cursor to an index in its buffer, and update the line number."""
         self.line += self._text.count("\n", self._cursor, index)
         self._cursor = index
 
@@ -526,12 +518,10 @@ class _JsonReader:
         return len(self._text)
 
     def _records_until(self, stop: int) -> Iterator[tuple[int, JsonRow]]:
-        """Yield (line, record) from a JSON file, until the byte offset `stop` is passed."""
         while self._records.offset < stop:
             yield from self._records.rows()
 
     def _records_to_table(self, batch: Sequence[tuple[int, JsonRow]]) -> pa.Table:
-        """Convert (line, JSON record) pairs to an Arrow table of text with line numbers."""
         lines = [line for line, _ in batch]
         names = dict.fromkeys(name for _, record in batch for name in record)
         columns = {}

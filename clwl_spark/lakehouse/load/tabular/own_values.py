@@ -13,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 
 from clwl_spark.lakehouse.load.spool import Mask
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables.puts.values import cells_as_text
 
 QUOTED_VALUE: Final = re.compile(r"""(?<!\w)(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
@@ -28,8 +29,7 @@ class OwnValues:
     """The fields of some rows that clwl does not use, and how they look in the valid rows."""
 
     def __init__(self, rows: pa.Table, mapping: Mapping[str, str], is_valid: Mask) -> None:
-        own_fields = [name for name in rows.column_names if name not in mapping.values()]
-        self._own = rows.select(own_fields)
+        self._own = rows.select(other_than(rows.column_names, *mapping.values()))
         self._is_valid = is_valid
 
     def withhold(self, messages: Mapping[int, str]) -> dict[int, str]:

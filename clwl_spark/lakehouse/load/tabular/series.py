@@ -69,7 +69,6 @@ def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Se
 
 
 def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
-    """Parse a row's number of puts (count, per_open or per_group); raise if it is out of range."""
     text = cells.get(name) or ""
     try:
         number = parse_integer(64, text)
@@ -161,5 +160,4 @@ def _open_or_group_numbers(number: Longs, index: Longs, per: Longs) -> pa.Array:
 
 
 def _hash_to_identifiers(keys: Sequence[bytes]) -> pa.Array:
-    """Hash each key to a repeatable 24-byte MQ message or group ID."""
     return pa.array([hashlib.sha256(key).digest()[:MESSAGE_ID_BYTES] for key in keys], pa.binary())

@@ -112,7 +112,6 @@ def _changed_puts(lake: Lake) -> pa.Table:
 
 
 def _remove(lake: Lake, puts: pa.Table, tables: Sequence[Table]) -> None:
-    """Delete some puts from the tables, and their links to other puts."""
     if not puts.num_rows:
         return
     # A user's table may have supplied the same puts. Its rows are saved in `repeated_puts`.
@@ -155,6 +154,5 @@ def _restore(lake: Lake, puts: pa.Table) -> None:
 
 
 def _missing_rows(lake: Lake, table: Table, puts: pa.Table) -> pa.Table:
-    """Return the puts that a table does not have yet, with that table's columns."""
     is_stored = is_in_lake(lake, table.name, puts.select(IDENTITY), np.arange(puts.num_rows))
     return as_rows_of(table, puts.filter(~is_stored))

@@ -68,7 +68,6 @@ def store_added_closes(lake: Lake, load_id: str, closes: DataFrame) -> None:
 
 def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
     """Change the open_id of the files' puts whose handle was closed in an earlier file."""
-    # `has_calls` means that the file is a table of MQI calls with their handles.
     call_files = sorted((file for file in files if file.has_calls), key=_first_put_time)
     opens, closes_in_files = _opens_and_closes(call_files)
     # Nothing can change without puts, or without a close in these files or in the lake.
@@ -89,10 +88,7 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
 
 
 def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[pa.Table]]:
-    """Return the files' opens, and the closes that a later one of these files can need.
-
-    The files are in time order, and each row gets its file's position in the column _FILE.
-    """
+    """Return the files' opens, and the closes that a later one of these files can need."""
     opens = []
     closes = []
     for number, file in enumerate(files):
@@ -108,16 +104,13 @@ def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[p
     return opens, closes
 
 
-def with_earlier_closes(lake: Lake, puts: DataFrame, load_id: str) -> DataFrame:
-    """Change the open_id of a DataFrame's puts whose handle an earlier load closed.
-
-    `load_id` is that of the puts. Any closes that are stored under it are not earlier ones.
-    """
-    if not lake.exists(CLOSED_HANDLES.name):
+def with_earlier_closes(lake: Lake, file: LoadFile, puts: DataFrame) -> DataFrame:
+    """Change the open_id of a table's puts whose handle an earlier load closed."""
+    if not (file.has_calls and lake.exists(CLOSED_HANDLES.name)):
         return puts
     opens = puts.groupBy(*_OPEN).agg(F.min(c.PUT_TIME).alias(c.PUT_TIME))
     # The DataFrame counts as file 0, so that all stored closes precede it.
-    changed = _next_ids(opens.withColumn(_FILE, F.lit(0)), _stored_closes(lake, [load_id]))
+    changed = _next_ids(opens.withColumn(_FILE, F.lit(0)), _stored_closes(lake, [file.load_id]))
     joined = changed.join(puts, _OPEN, "right")
     joined = joined.withColumn(c.OPEN_ID, F.coalesce(NEXT_OPEN_ID, c.OPEN_ID))
     return checkpoint(joined.select(*puts.columns), on_disk=True)

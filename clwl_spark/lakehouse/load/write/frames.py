@@ -2,7 +2,6 @@
 
 One aggregation surveys the rows. Repeats, restarted numbers and missing numbers cost further
 queries only if the survey shows that there may be some.
-
 """
 
 from collections.abc import Mapping, Sequence
@@ -85,7 +84,6 @@ class NewPuts:
     late_times: Sequence[int] = ()
 
     def count(self, table: str) -> int:
-        """Return the number of rows that this load will write to a table."""
         return self.tables[table].num_rows if table in self.tables else 0
 
 
@@ -138,7 +136,6 @@ def period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:
 
 
 def _as_survey(row: Row) -> SenderSurvey:
-    """Convert a row that has the fields of `SenderSurvey`, with a column for each of its sums."""
     first_sum = SenderSurvey._fields.index("sums")
     sums = [int(total or 0) for total in row[first_sum:]]
     return SenderSurvey._make((*row[:first_sum], sums))
@@ -266,7 +263,6 @@ def _number_puts(
 
 
 def _join_last_puts(puts: DataFrame, last: LastPuts) -> DataFrame:
-    """Add the lake's highest put_seq and latest time for each put's queue manager."""
     rows = [(qmgr, put.put_seq, put.put_time) for qmgr, put in last.items()]
     types = f"{c.QMGR} string, {_HIGHEST} bigint, {_NEWEST} bigint"
     return puts.join(broadcast(frame_from_rows(puts.sparkSession, rows, types)), c.QMGR, "left")

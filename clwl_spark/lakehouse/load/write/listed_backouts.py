@@ -5,7 +5,6 @@ is moved to `repeated_puts`, so that it can be restored if the trace is unloaded
 handles a table that is loaded before the trace; `compare.overlap` handles one that is loaded
 after it.
 
-
 Source: SEMANTICS P84.
 """
 
@@ -68,10 +67,7 @@ def remove_listed_puts(lake: Lake, backed_out: DataFrame) -> None:
 
 
 def restore_listed_puts(lake: Lake, unloading: Sequence[str]) -> None:
-    """Move listed puts back to `messages` when the traces that back them out are unloaded.
-
-    `unloading` has the IDs of the loads that are being undone.
-    """
+    """Move listed puts back to `messages` when the traces that back them out are unloaded."""
     if not (unloading and lake.exists(PENDING_PUTS.name) and lake.exists(REPEATED_PUTS.name)):
         return
     is_unloading = F.col(LOAD_ID).isin(*unloading)

@@ -93,7 +93,6 @@ class SyntheticPuts:
 
     @property
     def load_id(self) -> str:
-        """The load ID for these synthetic puts, hashed from the message counts behind them."""
         return derive_load_id(hashlib.sha256(" ".join(sorted(self.counts)).encode()).hexdigest())
 
 
@@ -201,7 +200,6 @@ def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
 
 
 def _counts_within(outer_counts: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
-    """Yield the counts whose interval lies within one of the `outer_counts` of the same queue."""
     queue_of = itemgetter(c.QMGR, c.OBJECT_NAME)
     by_queue = group_by(outer_counts, queue_of)
     for row in rows:
@@ -211,7 +209,6 @@ def _counts_within(outer_counts: Iterable[Row], rows: Iterable[Row]) -> Iterator
 
 
 def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
-    """Keep only the last row for each primary key of the table `name`."""
     last_index = {key: index for index, key in enumerate(column_tuples(rows, *TABLES[name].keys))}
     return rows.take(pa.array(sorted(last_index.values()), pa.int64()))
 
@@ -326,16 +323,11 @@ def write_load(
 
 
 def _mark_written(lake: Lake, load_rows: Sequence[Row], tables: Sequence[str]) -> None:
-    """Store the rows of `loads` for these tables again, now with their `loaded_at`."""
     write_loads(lake, [row for row in load_rows if row[c.TABLE] in tables])
 
 
 def _link_written(lake: Lake, files: Sequence[LoadFile]) -> None:
-    """Do the steps of a load that need its rows to be in the lake already.
-
-    MQ's records replace the rows that tables supplied for the same puts. Then the puts that Spark
-    wrote are linked with those of channels, and backouts are applied.
-    """
+    """Do the steps of a load that need its rows to be in the lake already."""
     # A file without `fields` has MQ's records, and one with `frames` was written by Spark.
     records = [
         file.rows[REPEATED_PUTS.name]
@@ -389,7 +381,6 @@ def write_rows(
     lake: Lake, table: str, rows: pa.Table | CountedFrame, transaction: Transaction
 ) -> None:
     """Write a load's rows to a table exactly once: merge counts and events, and append the rest."""
-    # A `CountedFrame` has puts that are on Spark's executors.
     if isinstance(rows, CountedFrame):
         # `Lake.append` collects a frame that it knows to be small, which is faster.
         max_rows = rows.num_rows if rows.num_rows <= MAX_INLINE_ROWS else None
@@ -447,7 +438,6 @@ def write_rejects(
 
 
 def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[Row]:
-    """Yield the rows of the table `loads` that record which inputs have been stored."""
     now = datetime.now(UTC)
     valid_files = [file for file in files if file.has_valid_content]
     for position, file in enumerate(valid_files):
@@ -457,7 +447,6 @@ def _load_rows(files: Sequence[LoadFile], synthetic: SyntheticPuts) -> Iterator[
 
 
 def _load_rows_of_file(file: LoadFile, loaded_at: datetime) -> Iterator[Row]:
-    """Yield a row for each table that a file writes to."""
     load = {
         loading.CONTENT: file.part.content,
         loading.BYTES: file.size,

@@ -25,6 +25,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.errors import SplitError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import ObjectType, Reach, RejectError
 from clwl_spark.routing.intake.reject_rules import (
     MESSAGE_DEFAULTS,
@@ -179,7 +180,7 @@ def read_uncast(
         coerce_int96_timestamp_unit="us",
     ) as file:
         fields = {field.name.lower(): field for field in file.schema_arrow}
-        names = [name for name in schema.names if name in fields]
+        names = among(schema.names, fields)
         if c.BIND in schema.names and OPERATION in fields and OPERATION not in names:
             kind = fields[OPERATION].type
             if is_text(kind.value_type if pa.types.is_dictionary(kind) else kind):

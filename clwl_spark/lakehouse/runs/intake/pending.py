@@ -293,7 +293,6 @@ def _rows_before_batch(lake: Lake, run: Run, table: str) -> Dataset | None:
 
 
 def _to_splits(files: Files) -> Iterator[Split]:
-    """Divide Parquet files into splits of limited size, for workers to read."""
     for path, rows in files:
         row_groups = []
         if rows > _SPLIT_ROWS:
@@ -422,7 +421,6 @@ def _put_seq_filter(files: Files) -> pc.Expression:
 
 
 def _read_files(files: Files, columns: pa.Schema) -> Iterator[pa.RecordBatch]:
-    """Yield the given columns of Parquet files as Arrow batches."""
     for path, rows in files:
         yield from read_split(Split(path, 0, rows), columns, _READ_ROWS)
 
