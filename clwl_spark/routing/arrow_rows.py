@@ -8,6 +8,8 @@ import pandas as pd
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from clwl_spark.mq.text.lists import among
+
 
 def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
     columns = zip(*rows, strict=True) if rows else ((),) * len(schema)
@@ -25,7 +27,7 @@ def columns_of(rows: pa.Table) -> dict[str, pa.ChunkedArray]:
 def names_in(rows: pa.Table, names: Iterable[str]) -> list[str]:
     """Return those of some column names that a table has."""
     present = rows.column_names
-    return [name for name in names if name in present]
+    return among(names, present)
 
 
 def compact_dictionaries(rows: pa.Table) -> pa.Table:

@@ -11,6 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Reach, Via
 from clwl_spark.routing.planning.facts import PLANNED_IN
 from clwl_spark.routing.planning.name_classes import NameClasses
@@ -86,7 +87,7 @@ def with_members(
 
 def require_routed_batch(results: DataFrame, columns: Iterable[str], what: str) -> None:
     """Raise unless a user's stored results, such as "hops", are a batch with these columns."""
-    missing = [name for name in columns if name not in results.columns]
+    missing = other_than(columns, *results.columns)
     if missing:
         raise UsageError(f"the {what} have no column {missing[0]!r}; pass what route() returned")
     if results.isStreaming:
@@ -125,7 +126,6 @@ def _used_requests(router: Router, results: DataFrame) -> DataFrame:
 
 
 def _in_own_snapshot(requests: Iterable[Request], rows: pa.Table) -> Iterator[Request]:
-    """Move the request of each row from its timeline's head to the snapshot it was planned in."""
     for request, snapshot_id in zip(requests, rows[PLANNED_IN].to_pylist(), strict=True):
         yield request._replace(snapshot_id=snapshot_id)
 

@@ -341,7 +341,6 @@ def read_state_position(payload: bytes | None, qmgr: str = "") -> tuple[int, Spa
 
 @contextmanager
 def _reporting_damage(qmgr: str) -> Iterator[None]:
-    """Turn any error in parsing a stored state into a `DamagedMemoryError`."""
     try:
         yield
     except (
@@ -462,12 +461,10 @@ class Availability:
         state.available = self._hashes_at(self._snapshot_index(state)) if self.changes else None
 
     def _snapshot_index(self, state: RoutingState) -> int:
-        """Return the index of the snapshot in force at the state's latest put."""
         newest = max(state.own_newest, state.forwarded.newest)
         return max(0, bisect_right(self.refs, newest, key=lambda ref: ref.valid_from) - 1)
 
     def _hashes_at(self, position: int) -> bytes:
-        """Return the packed hashes of the channels that are available in a snapshot."""
         latest_change = bisect_right(self.changes, position, key=lambda change: change[0]) - 1
         _, hashes = self.changes[latest_change]
         return b64decode(hashes)

@@ -190,7 +190,6 @@ def _compress_bindings(rows: pa.Table) -> pa.Buffer:
 
 
 def _read_bindings(data: pa.Buffer) -> pa.Table:
-    """Read and validate an Arrow stream of bound routes, compressed or not."""
     rows = from_ipc(data)
     rows.validate(full=True)
     return rows.cast(CODED_BINDINGS)

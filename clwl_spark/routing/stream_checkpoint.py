@@ -46,7 +46,6 @@ class _Writer:
     _checkpoint: str | None = None
 
     def option(self, key: str, value: object) -> Self:
-        """Set an option, like `DataStreamWriter.option`."""
         self._call("options", (), {key: value})
         return self
 
@@ -82,7 +81,6 @@ class _Writer:
 
 
 def _has_first_hops(spark: SparkSession, checkpoint: str) -> bool:
-    """Return whether a checkpoint exists, and has the state of a stream of first hops."""
     # Given a single path that does not exist, Spark logs a stack trace.
     paths = [f"{checkpoint}/{_STATE_SCHEMA_FILE}"] * 2
     try:

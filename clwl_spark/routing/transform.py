@@ -199,7 +199,6 @@ class _InputRow(NamedTuple):
     split: str = ""
 
     def passed_on(self) -> RoutedBlock:
-        """Return the block as an output row. Its keys become the data."""
         return RoutedBlock(
             self.kind, self.messages, self.keys, payload=self.payload, split=self.split
         )
@@ -340,7 +339,6 @@ def _sort_partition(
 def _join_partition(
     options: BucketOptions, unpack: ArrowFunction | None, batches: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Give one partition's sorted blocks their steps, and unpack the results if asked."""
     rows = _without_padding(batches)
     transitions = cast("Transitions", options.transitions)
     blocks = join_steps(transitions, (RoutedBlock(**row) for row in rows), compress=unpack is None)
@@ -355,7 +353,6 @@ def _route_batch(
     rows_per_byte: float,
     unpacker: Unpacker | None,
 ) -> DataFrame:
-    """Shuffle each bucket's blocks and facts into one partition, and route them there."""
     # This must agree with `bucket_for_qmgr`, which gave the blocks their buckets.
     bucket = F.crc32(F.col(c.QMGR).cast("binary")) % options.buckets
     facts = facts.withColumns({BUCKET: bucket.cast("int"), KIND: F.lit(KIND_FACTS)})
@@ -375,7 +372,6 @@ def _route_partition(
     unpack: ArrowFunction | None,
     batches: Iterable[pa.RecordBatch],
 ) -> Iterator[pa.RecordBatch]:
-    """Route the bucket in one partition of a batch, and unpack the results if asked."""
     # Results that are unpacked right here never travel, so compressing them would only cost time.
     form = BlockForm(compresses=unpack is None)
     rows = (_InputRow._make(row.values()) for row in _without_padding(batches))
@@ -581,7 +577,6 @@ def _without_padding(batches: Iterable[pa.RecordBatch]) -> Iterator[BlockRow]:
 
 
 def _padded_rows(block: RoutedBlock, rows_per_byte: float) -> list[tuple[object, ...]]:
-    """Return a block as a row of ROUTED_SCHEMA, and its padding, which goes where it goes."""
     empty_row = dict.fromkeys(_ROUTED.names) | {SPLIT: block.split}
     return [block, *[tuple(empty_row.values())] * padding_rows(block.size, rows_per_byte)]
 

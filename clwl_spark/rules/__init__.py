@@ -104,7 +104,6 @@ def apply_rules(
 
 
 def _without_idle_rules(rules: Sequence[Rule], candidates: DataFrame) -> list[Rule]:
-    """Drop the workload rules whose compared attributes are known to be equal on all routes."""
     same = constant_columns(candidates, sorted(set(chain.from_iterable(COMPARED_COLUMNS.values()))))
 
     def is_idle(rule: Rule) -> bool:

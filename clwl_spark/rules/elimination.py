@@ -88,7 +88,6 @@ def keep_best_status(candidates: DataFrame) -> DataFrame:
 
 
 def _eliminate_suspended(candidates: DataFrame, unless: Column) -> DataFrame:
-    """Eliminate routes to suspended queue managers (rule 7), except where one meets `unless`."""
     vote = F.when(unless, _RULE_IS_OFF).when(~F.col(c.SUSPENDED), _RESUMED)
     qmgr = F.col(c.DEST_QMGR)
     extremes = {EXTREME: (F.max, vote), "first_qmgr": (F.min, qmgr), "last_qmgr": (F.max, qmgr)}

@@ -32,6 +32,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import ExitFunctionError
 from clwl_spark.mq.algorithm.rules import EXIT
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import PlanKind
 from clwl_spark.rules.function_references import USER_ERRORS, import_function
 from clwl_spark.rules.marking import CHOICE_KEY, ROUTE_ORDER, Rule, eliminate, in_play
@@ -83,7 +84,6 @@ def keep_what_exit_keeps(exit_function: Rule) -> Rule:
 
 
 def _check_subset(kept: DataFrame, offered: DataFrame) -> None:
-    """Raise `ExitFunctionError` if the exit returned a destination that was not in its input."""
     other = kept.join(offered.select(*_ROW_KEY), list(_ROW_KEY), "left_anti").first()
     if other is not None:
         raise ExitFunctionError(
@@ -120,7 +120,7 @@ def with_exit_columns(
     def rule(candidates: DataFrame) -> DataFrame:
         frame = candidates.join(requests, c.PLAN_ID)
         for attributes in (qmgrs, channels, queues):
-            shared = [x for x in attributes.columns if x in frame.columns]
+            shared = among(attributes.columns, frame.columns)
             frame = frame.join(attributes, shared, "left")
         unknown = dict.fromkeys((c.DEST_SEQ_NUMBER, c.DEST_SEQ_FACTOR), F.lit(None).cast("bigint"))
         # An exit may make a view of its input, and query that in the user's session.
@@ -139,7 +139,6 @@ def load_exit(reference: str) -> Rule | None:
 
 
 def _with_named_errors(reference: str, exit_function: Rule) -> Rule:
-    """Wrap a workload exit so that whatever it raises becomes a named `ExitFunctionError`."""
 
     def rule(destinations: DataFrame) -> DataFrame:
         try:

@@ -111,7 +111,6 @@ class _UserCode:
         return [type(value), *(item for item in attributes.items() if item[0] != "__firstlineno__")]
 
     def _used(self, function: FunctionType) -> Iterator[object]:
-        """Yield the outer variables that a function names, including those of own modules."""
         yield from inspect.getclosurevars(function).nonlocals.values()
         names = _names_in(function.__code__)
         used = [function.__globals__.get(name) for name in names]
@@ -132,6 +131,5 @@ class _UserCode:
 
 
 def _names_in(code: CodeType) -> list[str]:
-    """List the global and attribute names of some code, and of the functions inside it."""
     inner = (constant for constant in code.co_consts if isinstance(constant, CodeType))
     return [*code.co_names, *(name for function in inner for name in _names_in(function))]

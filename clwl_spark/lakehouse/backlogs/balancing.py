@@ -21,12 +21,7 @@ class Balancer:
         counter: int = 0,
         history: Mapping[tuple[str, str], Sequence[int]] | None = None,
     ) -> None:
-        """Start from an earlier history, or else from an empty one.
-
-        Args:
-            counter: the number of choices made so far.
-            history: the sequence number and factor of each (queue manager, channel).
-        """
+        """Start after `counter` choices, with each channel's sequence number and factor, if any."""
         self._choices, channels = _as_kernel_arrays(rotations)
         self._counter = np.array([counter], np.int64)
         history = history or {}

@@ -187,8 +187,7 @@ def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | N
 def _first_capture_after(catalog: SnapshotCatalog, put_time: int) -> int | None:
     """Return the time of the lake's first capture if it is after `put_time`, and otherwise None.
 
-    Earlier puts are routed with a copy of that capture, which users should be told. The copy is
-    then the lake's earliest snapshot.
+    Earlier puts are routed with a copy of it, the earliest snapshot, which users should be told.
     """
     captures = filter(is_capture, catalog.valid)
     earliest = next(captures)

@@ -1,11 +1,9 @@
 """When each channel can send, according to the snapshots and events.
 
-A *subject* is something whose status an event can change, such as a channel. `ChannelHistory`
-defines the terms for snapshots.
+A *subject* is something whose status an event can change, such as a channel.
 
 A link *waits* in a snapshot if messages cannot cross it, because its channel is down or its
-definitions have a fault. Times are in microseconds. P60 and similar labels are paragraphs of
-SEMANTICS.
+definitions have a fault. Times are in microseconds.
 """
 
 from bisect import bisect_right
@@ -17,8 +15,8 @@ from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
 import pyarrow.compute as pc
 
-from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
-from clwl_spark.routing.paths.channels import Link, cluster_crossing, sender_crossing, status_tier
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, status_tier
+from clwl_spark.routing.paths.channels import Link, cluster_crossing, sender_crossing
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import max_depth
@@ -282,7 +280,6 @@ class ChannelHistory:
 
     @cached_method
     def _relevant_snapshots(self, head: int, subjects: tuple[Subject, ...]) -> list[int]:
-        """Return a head, and those of its patches that change one of some subjects, in order."""
         patches = self._patches_after(head)
         positions = {head}.union(*(patches.get(subject, ()) for subject in subjects))
         # A superseded snapshot is never in force, because the next starts at the same time.
@@ -290,7 +287,6 @@ class ChannelHistory:
 
     @cached_method
     def _patches_after(self, head: int) -> Mapping[Subject, set[int]]:
-        """Return the positions of a head's patches, by each subject that they change."""
         patches = defaultdict(set)
         for name, changes in self.paths_of.changes(self.names[head]).items():
             for change in changes:
@@ -539,14 +535,12 @@ class ChannelHistory:
 
 
 def _subject(link: Link) -> Subject:
-    """Return what a timeline's patch must change to affect a link's status."""
     # Only a cluster channel's link names its channel. Any other link can be affected by the status
     # of every channel outside clusters, which is the subject SENDER_STATUS.
     return (c.CHANNEL, link.channel) if link.channel else SENDER_STATUS
 
 
 def _read_state(network: Network, link: Link) -> ChannelState:
-    """Work out what a link does with a short, queued message in one snapshot."""
     if link.channel:  # Only a cluster channel's link names its channel.
         table = CHANNEL_STATUS
         # A blank status is looked up in the snapshot.
@@ -586,7 +580,6 @@ def _read_state(network: Network, link: Link) -> ChannelState:
 
 
 def _cluster_has_channel(network: Network, link: Link) -> bool:
-    """Return whether a link's CLUSRCVR is in the default view, or in that of its sender."""
     # The observer None selects the default view, which is that of the full repositories.
     return any(
         network.snapshot.lookup(CLUSTER_CHANNELS, c.CHANNEL, [link.channel], observer=observer)

@@ -1,8 +1,7 @@
 """Plan every step that a period's held messages can take, from their paths and counts.
 
-A *position* is a snapshot's index in order of time. A message's *traits* are the options and length
-that its path depends on. A *pass* builds all steps once, from what the earlier passes have found.
-P61 and similar labels are paragraphs of SEMANTICS.
+A *pass* builds all steps once, from what the earlier passes have found. `model` defines positions
+and traits.
 
 The size of the result depends on the estate and its outages, and not on the number of messages.
 """
@@ -74,7 +73,7 @@ from clwl_spark.routing.paths.queues import (
 )
 from clwl_spark.routing.paths.root_causes import at_root
 from clwl_spark.routing.plans.snapshot_paths import ANY_STATUS
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     CHANNEL_STATE,
@@ -140,7 +139,6 @@ class _Evaluation(NamedTuple):
     endings: list[Row]
 
     def of_copy(self, copy: "_Copy") -> "_Evaluation":
-        """Adapt the evaluation of a plain put to a copy's subscription and share."""
         endings = [_ending_of_copy(ending, copy) for ending in self.endings]
         return _Evaluation(self.result, endings)
 
@@ -185,7 +183,6 @@ class _Put(NamedTuple):
 
     @property
     def bind(self) -> str:
-        """The put's bind option: the application's own, or AS_Q_DEF if a channel makes the put."""
         return Bind.AS_Q_DEF.value if self.arrival else self.traits.bind
 
     @property
@@ -194,15 +191,11 @@ class _Put(NamedTuple):
         return self.arrival[1:]  # `Leg.arrival` is one letter, and then the channel.
 
     def reaches(self, hop_limit: int) -> bool:
-        """Return whether this put is on the last hop that is followed.
-
-        A subscriber's copy is a new message, so it gets MAX_HOPS hops beyond `hop_limit`.
-        """
+        # A subscriber's copy is a new message, so it gets MAX_HOPS hops beyond `hop_limit`.
         further_hops = MAX_HOPS if self.copy else 0
         return bool(self.row[HOP] >= hop_limit + further_hops)
 
     def of_copy(self, copy: _Copy) -> "_Put":
-        """Return the put of a subscriber's copy of this publication, which has no route yet."""
         # A copy is a new message, without the publisher's bind option and group.
         traits = self.traits._replace(bind=Bind.AS_Q_DEF.value, in_group=False, logical_order=False)
         # The arrival is blank, because the queue manager makes this put, and not a channel.
@@ -244,7 +237,6 @@ class StepPlanner:
         self._clear()
 
     def _clear(self) -> None:
-        """Start a new pass, and forget the steps of the previous one."""
         self._steps: list[Step] = []
         # The result of `_choose` for each distinct put.
         self._choices: dict[Hashable, list[Choice]] = {}
@@ -279,10 +271,9 @@ class StepPlanner:
                 return self._finished_plan(starts)
 
     def _build_steps(self) -> _Starts:
-        """Make one pass over the paths that the obstacles found so far can touch.
+        """Make one pass over the paths that can meet a blocked link or a full queue found so far.
 
-        An obstacle is a link that can be blocked, or a queue that can fill. The result has the
-        numbers of the first hop's steps, by path and traits.
+        Return the numbers of the first hop's steps, by path and traits.
         """
         self._clear()
         places = holding_places(self._blockable, self._fillable)
@@ -301,10 +292,7 @@ class StepPlanner:
         return starts
 
     def _finished_plan(self, starts: _Starts) -> ReleasePlan:
-        """Combine the steps of the last pass with everything else that the simulation needs.
-
-        `starts` has the numbers of the first hop's steps, by path and traits.
-        """
+        """Combine the steps of the last pass with everything else that the simulation needs."""
         history = self._history
         lasted_until = self._proven_outages()
         captures = list(map(history.capture_of, range(len(history.times))))
@@ -326,7 +314,6 @@ class StepPlanner:
         )
 
     def _links_with_waits(self) -> set[Link]:
-        """Return the links for which this period's messages can wait, or earlier ones do."""
         links = {step.link for step in self._steps if step.link and step.wait}
         return links | {backlog.link for backlog in self._earlier}
 
@@ -353,8 +340,6 @@ class StepPlanner:
 
         Earlier messages are normally only counted. But if a capture shows a smaller depth than the
         messages that can be waiting, the oldest ones have to leave the queue (P68).
-
-        `starts` has the numbers of the first hop's steps, by path and traits.
         """
         first_puts = []
         links = {backlog.link for backlog in self._earlier}
@@ -368,11 +353,7 @@ class StepPlanner:
         return min(first_puts, default=None)
 
     def _most_waiting(self, starts: _Starts, depth: CapturedDepth, position: int) -> int:
-        """Return an upper limit for the period's messages that wait on a queue at a capture.
-
-        `depth` names the queue, and `position` is that of the capture. `starts` has the first steps
-        of each path.
-        """
+        """Return an upper limit for the period's messages on a queue at a capture."""
         messages = 0
         for path, first_steps in starts.items():
             # Each subscriber's copy takes its own place on the queue. A wait has `position` in
@@ -387,11 +368,7 @@ class StepPlanner:
         return messages
 
     def _limiting_depths(self, link: Link, position: int) -> dict[CapturedDepth, int]:
-        """Return {CURDEPTH: when it was displayed} for a link's queue in the capture at `position`.
-
-        No more messages than that can have been waiting then (P68). The result is empty if the
-        snapshot shows no depth that could limit the backlog.
-        """
+        """Return {CURDEPTH: when it was displayed}, if that can limit a link's backlog (P68)."""
         history = self._history
         # `captures` has only the captures whose depths apply: those after the period's start. It is
         # empty in a what-if replay, in which other messages wait than really did.
@@ -409,14 +386,9 @@ class StepPlanner:
     def _stored_steps(
         self, path: int, rows: list[Row], previous: Step | None, traits: Traits
     ) -> list[int]:
-        """Add the steps of a stored path that come after `previous`, and return their numbers.
+        """Add a path's steps after `previous`, or all if it is None, and return their numbers.
 
         Their rows are removed from `rows`, so that no other branch of a publication takes them.
-
-        Args:
-            path: the path's ID.
-            rows: its rows of `paths` that have no step yet.
-            previous: the step of the hop before; None to start with the first hop.
         """
         arrival, default_via = self._arrival_after(previous)
         numbers = []
@@ -430,10 +402,7 @@ class StepPlanner:
         return numbers
 
     def _arrival_after(self, previous: Step | None) -> tuple[str, Via]:
-        """Return the `arrival` and the `via` of the put that follows a step, or of a first put.
-
-        The `via` is needed where the stored one is null.
-        """
+        """Return the next put's `arrival`, and its `via` for where the stored one is null."""
         if previous is None:
             return "", Via.LOCAL
         channel = self._channel_name(previous.link, previous.position) if previous.link else ""
@@ -443,10 +412,7 @@ class StepPlanner:
         return arrival, via
 
     def _stored_step(self, put: _Put, path: int, rows: list[Row]) -> int:
-        """Add the step of a stored hop, and the steps after it. Return its number.
-
-        `path` is the ID of its path, and `rows` are that path's rows that have no step yet.
-        """
+        """Add a stored hop's step and those after it, from the unused `rows`. Return its number."""
         number = len(self._steps)
         step = self._add_step(put, self._period.endings.get(put.row[ENDING_ID], ()))
         stops_here = step.down or put.row[ENDS]
@@ -463,7 +429,6 @@ class StepPlanner:
         return number
 
     def _precedes_backlog(self, link: Link, position: int) -> bool:
-        """Return whether the next capture shows a backlog on a link's queue manager."""
         capture = self._history.capture_of(position)
         return (link.qmgr, capture) in self._period.before_backlog
 
@@ -472,10 +437,7 @@ class StepPlanner:
         return link.channel or self._history.state(link, position).channel
 
     def _note_unsent(self, step: Step, link: Link, path: int) -> None:
-        """Mark a step whose message seems to be sent, but may be in the next capture's backlog.
-
-        The ID of its `path` is added to the paths from which that backlog is filled.
-        """
+        """Mark a step and its path if the message may be in the next capture's backlog."""
         shown = self._note_brief_run(link, step.position)
         # Otherwise the next capture must be the first to show the link down, with its XQMSGSA.
         capture = shown.capture if shown else self._history.next_backlog(link, step.position)
@@ -500,11 +462,7 @@ class StepPlanner:
     def _choose(self, request: Request, origin: _Put, sender: str = "") -> list[Choice]:
         """Add a step for each route of a new put, and return one choice for each of its copies.
 
-        Args:
-            request: the put to route.
-            origin: the hop number, snapshot and traits with which it is made. For a reallocation,
-                this is the put that waits.
-            sender: the queue manager that the message comes from; blank for a reallocation.
+        For a reallocation, `origin` is the put that waits, and `sender` is blank.
         """
         # Equal puts in equal circumstances share their steps.
         circumstances = (origin.position, origin.arrival, origin.traits, origin.copy, sender)
@@ -522,7 +480,6 @@ class StepPlanner:
     def _new_choices(
         self, request: Request, routes: PlannedRoutes, origin: _Put, sender: str
     ) -> Iterator[Choice]:
-        """Add the steps of a put's `routes`, and yield its choices. See `_choose` for the rest."""
         # Messages with the same handle take the same route. It is None if each message chooses.
         handle, by_group = self._binding(request, routes.plan, origin, sender)
         # A record can bind the handle. Each route then needs a step that is marked as recorded.
@@ -555,9 +512,6 @@ class StepPlanner:
 
         Only the put of a receiving channel can be bound, either by the channel's own handle or by
         the message's group. For any other put, the handle is None.
-
-        `sender` is the queue manager that the message comes from, and is blank for a reallocation.
-        `by_group` means that messages take the same route only if they are in one group.
         """
         kind = plan.plan[c.KIND]
         defbind = plan.plan[c.BIND_DEFAULT]
@@ -574,10 +528,6 @@ class StepPlanner:
         return (request, channel_instance), by_group
 
     def _new_hop_cells(self, request: Request, origin: _Put) -> Row:
-        """Return the cells that turn an outcome into a row of `held_paths`.
-
-        `request` is the newly routed put, and `origin` has its hop number and snapshot.
-        """
         cells = {
             HOP: origin.row[HOP],
             AT_QMGR: request.qmgr,
@@ -594,11 +544,7 @@ class StepPlanner:
         return cells
 
     def _routed_step(self, put: _Put, plan: PutPlan, moved_from: str | None) -> int:
-        """Add a step for a newly chosen route, and the steps after it. Return its number.
-
-        Args:
-            moved_from: for a reallocation, the transmission queue that the message was on.
-        """
+        """Add a new route's steps, and return the first's number. `moved_from` is an XMITQ."""
         # A message that changes only its channel is not put again, so its queue cannot refuse it.
         stays_on_queue = bool(moved_from) and moved_from == put.row[c.XMITQ]
         result, endings = self._evaluate(put, plan, put.position, is_queued=stays_on_queue)
@@ -629,10 +575,7 @@ class StepPlanner:
         return "MORE_HOPS" if put.reaches(self._period.hop_limit) else None
 
     def _onward(self, put: _Put, position: int, result: LegResult) -> Sequence[Choice]:
-        """Add the steps of the put on the next queue manager, and return the choices among them.
-
-        There are none if the message does not get that far, or if the hop limit is reached.
-        """
+        """Add the next put's steps, and return the choices; none if it is not followed."""
         # `to` is the next put. SETTLED means that the message has ended here, and `to` only shows
         # where its route would lead.
         if result.to is None or result.arrival == SETTLED or put.reaches(self._period.hop_limit):
@@ -660,7 +603,7 @@ class StepPlanner:
             persistence=put.traits.persistence,
             arrival=put.arrival,
             msg_length=put.traits.length,
-            **{name: put.row[name] for name in _ROUTE},
+            **pick(put.row, _ROUTE),
         )
         is_last = put.reaches(self._period.hop_limit)
         # These are the channel statuses that the result can depend on. For a publication or a last
@@ -683,7 +626,6 @@ class StepPlanner:
         return evaluation.of_copy(put.copy) if put.copy else evaluation
 
     def _evaluate_together(self, group: _LegGroup, legs: Mapping[Leg, PutPlan]) -> None:
-        """Evaluate some legs with one call to the path engine, and cache the results."""
         plans = {leg.plan_id: plan for leg, plan in legs.items()}
         # With `expects=False`, the engine stops at the next put, and estimates no later hops. Those
         # get steps of their own.
@@ -700,10 +642,7 @@ class StepPlanner:
             self._evaluations[group, leg] = _Evaluation(result, endings)
 
     def _add_step(self, put: _Put, endings: Sequence[Row]) -> Step:
-        """Add a step for a put, and note whether it is refused, waits or blocks a channel.
-
-        The caller adds the steps that follow it.
-        """
+        """Add one step, and note whether it is refused, waits or blocks a channel."""
         step = Step(put.row, put.position, endings)
         self._steps.append(step)
         _note_failed_put(step, put)
@@ -766,11 +705,7 @@ class StepPlanner:
     def _route_local_copies(
         self, put: _Put, plan: PutPlan, endings: Sequence[Row]
     ) -> _RoutedCopies:
-        """Add steps for the local subscribers' copies of a publication, where a copy can wait.
-
-        A subscriber is local if it is on the put's queue manager. Its copy can wait if its
-        destination queue is remote. `endings` are the expected endings of all these copies.
-        """
+        """Add steps for the copies on the put's queue manager that can wait for a remote queue."""
         local_transfers = []
         if _first(endings, Disposition.WAITING):
             transfers = self._evaluate(put, plan, put.position).result.unrouted
@@ -781,11 +716,7 @@ class StepPlanner:
     def _route_copies(
         self, put: _Put, transfers: Sequence[Transfer], endings: Sequence[Row]
     ) -> _RoutedCopies:
-        """Add separate steps for each subscriber's copy that can wait for a channel (P66).
-
-        `transfers` are the puts of the copies, and `endings` are how all copies are expected to
-        end.
-        """
+        """Add separate steps for each subscriber's copy that can wait for a channel (P66)."""
         replaced_endings: list[Row] = []
         choices: list[Choice] = []
         for transfer in transfers:
@@ -804,11 +735,7 @@ class StepPlanner:
         return _RoutedCopies(settled, replaced_endings, choices)
 
     def _finish_step(self, step: Step, put: _Put) -> None:
-        """Note whether a step's transmission queue can be full, or can hold its message.
-
-        A queue that can be full sets the step's `overflow`. A step that can wait is queued, so that
-        its ways of leaving are planned at the end of the pass.
-        """
+        """Set a step's `overflow`. If it can wait, plan its exits at the end of the pass."""
         link = step.link
         if link is None:
             return
@@ -823,7 +750,6 @@ class StepPlanner:
             self._unplanned_waits.append((step, link, put))
 
     def _ending_if_full(self, put: _Put, link: Link) -> Ending:
-        """Return how a put to a full transmission queue ends, which depends on who makes it."""
         network = self._history.network(put.position)
         qmgr = put.row[AT_QMGR]
         ending = at_root(network, overflow_ending(network, qmgr, link.xmitq))
@@ -862,10 +788,7 @@ class StepPlanner:
 
     @cached_method
     def _describe_outage(self, link: Link, position: int) -> tuple[Row, int | None]:
-        """Return the cells of `held_paths` for a link's outage, and the position of its end.
-
-        The end is None if no later snapshot has one.
-        """
+        """Return an outage's cells of `held_paths`, and the position of its end, or None."""
         history = self._history
         state = history.state(link, position)
         cells: Row = {
@@ -897,7 +820,6 @@ class StepPlanner:
         return self._history.times[first_down]
 
     def _plan_wait(self, step: Step, link: Link, put: _Put) -> None:
-        """Describe why a step's message waits, and add the steps with which it can leave."""
         request = request_of(put.row)
         # If only the next capture shows the backlog, that capture describes the outage.
         start = step.unsent.capture if step.unsent else step.position
@@ -952,10 +874,7 @@ class StepPlanner:
         """Add to a wait the ways in which its message can leave the transmission queue.
 
         Under each snapshot after the position `after`, the message can be sent (P61), be
-        reallocated (P62), or be ruled out by a captured depth (P68). Planning stops at the first
-        snapshot under which it certainly leaves.
-
-        `can_move` means that the message is eligible for reallocation.
+        reallocated (P62), or be ruled out by a captured depth (P68), until it certainly leaves.
         """
         history = self._history
         request = request_of(put.row)
@@ -1011,12 +930,7 @@ class StepPlanner:
     def _departed_step(
         self, waiting: Step, put: _Put, plan: PutPlan, link: Link, position: int
     ) -> int:
-        """Add the step of a message that a captured depth rules out, and return its number.
-
-        The message must have left its queue, although the channel is down (P68).
-
-        `waiting` is the step at which it waits, and `position` is that of the capture.
-        """
+        """Add the step of a message that a captured depth shows to have left its queue (P68)."""
         number = len(self._steps)
         # The step is forced, which means that its message cannot stay to block the channel.
         step = Step(put.row, position, [], is_forced=True)
@@ -1037,7 +951,6 @@ class StepPlanner:
         return number
 
     def _resumed_step(self, put: _Put, plan: PutPlan, link: Link, position: int) -> int:
-        """Add the step with which a waiting message is sent, and return the step's number."""
         result, endings = self._evaluate(put, plan, position, is_queued=True)
         # `unrouted` are the puts of a publication's copies beyond the channel. Those that can wait
         # again get steps of their own, and the others are `settled`.
@@ -1059,10 +972,7 @@ class StepPlanner:
         return number
 
     def _find_fillable(self, starts: _Starts) -> None:
-        """Mark each queue and snapshot in which the waiting messages could reach MAXDEPTH.
-
-        `starts` has the first steps of each path. The places are added to `_fillable`.
-        """
+        """Add to `_fillable` each queue and snapshot in which a backlog could reach MAXDEPTH."""
         if not self._has_limited_queue():
             return
         depths = self._greatest_depths(starts)
@@ -1085,11 +995,7 @@ class StepPlanner:
         )
 
     def _greatest_depths(self, starts: _Starts) -> Counter[tuple[str, str, int]]:
-        """Count the most messages that can be waiting on each queue in each snapshot.
-
-        `starts` has the first steps of each path. Every message of a path counts wherever any of
-        them can wait, so this is an upper limit.
-        """
+        """Return upper limits: every message of a path counts wherever any of them can wait."""
         depths: Counter[tuple[str, str, int]] = Counter()
         for backlog in self._earlier:
             link = backlog.link
@@ -1103,10 +1009,7 @@ class StepPlanner:
     def _possible_waits(
         self, first_steps: Mapping[Traits, Sequence[int]]
     ) -> set[tuple[Link, int, str | None]]:
-        """Return each (link, position, subscription) at which one path's messages can wait.
-
-        The subscription is None for the message itself, and is set for a subscriber's copy.
-        """
+        """Return each (link, position, subscription); the last is None for the message itself."""
         waits = set()
         for step in self._reachable(first_steps):
             if step.link and step.wait:
@@ -1118,7 +1021,6 @@ class StepPlanner:
         return waits
 
     def _reachable(self, first_steps: Mapping[Traits, Sequence[int]]) -> Iterator[Step]:
-        """Yield each step that the messages of one path can take."""
         unvisited = list(chain.from_iterable(first_steps.values()))
         seen = set(unvisited)
         while unvisited:
@@ -1142,7 +1044,6 @@ def holding_places(
 
 
 def _next_steps(step: Step) -> set[int]:
-    """Return the steps that can directly follow one, with or without a wait."""
     # `local_puts` are those of the copies for subscribers on this queue manager.
     choices = [*step.following, *step.local_puts]
     numbers: set[int] = set()
@@ -1157,7 +1058,6 @@ def _next_steps(step: Step) -> set[int]:
 
 
 def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
-    """Select a stored path's rows that directly follow a step, or else those of its first hop."""
     hop = previous.row[HOP] + 1 if previous else 1
     # HAPPENS is false for a row that only shows where the route leads after the message has
     # stopped.
@@ -1169,7 +1069,6 @@ def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
 
 
 def _note_failed_put(step: Step, put: _Put) -> None:
-    """Note whether a step's put is refused, and whether that blocks the channel which makes it."""
     # Only an ending on this queue manager can come from the put itself.
     endings_here = [
         ending
@@ -1189,7 +1088,6 @@ def _note_failed_put(step: Step, put: _Put) -> None:
 
 
 def _first(endings: Sequence[Row], how: Disposition, channel: str | None = None) -> Row | None:
-    """Return the first ending with which a message waits for, or blocks, any channel or one."""
     for ending in endings:
         is_on_channel = channel is None or ending[c.CHANNEL] == channel
         if not is_doubt(ending) and ending[DISPOSITION] == how and is_on_channel:
@@ -1198,17 +1096,12 @@ def _first(endings: Sequence[Row], how: Disposition, channel: str | None = None)
 
 
 def _arrival_over(channel: str, *, after_copies: bool) -> str:
-    """Return the value of `Leg.arrival` for a message that comes in over a channel.
-
-    It tells the path engine which channel makes the put. `after_copies` means that the message is a
-    publication of which an earlier subscriber already got a copy.
-    """
+    """Return `Leg.arrival`. `after_copies` means that an earlier subscriber already got a copy."""
     sent, copied = arrivals_over([channel])
     return copied if after_copies else sent
 
 
 def _ending_of_copy(ending: Row, copy: _Copy) -> Row:
-    """Attribute an ending to a subscriber's copy. A doubt has no copies, and stays as it is."""
     if is_doubt(ending):
         return ending
     # COPIES is the expected number per put. The copy itself is made for only a share of the
@@ -1218,10 +1111,7 @@ def _ending_of_copy(ending: Row, copy: _Copy) -> Row:
 
 
 def _copies_except(endings: Sequence[Row], excluded: Sequence[Row]) -> list[Row]:
-    """Return the endings of a publication's copies, without doubts and those in `excluded`.
-
-    Two endings match if they have the same subscription, final queue and disposition.
-    """
+    """Leave out doubts, and the copies that end like one of `excluded`."""
     identity = itemgetter(SUBSCRIPTION, "final_qmgr", "final_queue", DISPOSITION)
     identities = set(map(identity, excluded))
     return [
@@ -1230,7 +1120,6 @@ def _copies_except(endings: Sequence[Row], excluded: Sequence[Row]) -> list[Row]
 
 
 def _take_copies(step: Step, copies: _RoutedCopies) -> None:
-    """Store a publication's routed copies in its step: their endings, and their next puts."""
     step.endings = copies.settled
     step.copies = copies.expected
     step.following = copies.puts

@@ -171,7 +171,6 @@ class _Ticks(NamedTuple):
 
     @property
     def tick(self) -> Column:
-        """The tick of a row's put time."""
         return F.expr(f"(unix_micros({c.PUT_TIME}) - ({self.start})) DIV {self.length}")
 
     @property
@@ -185,7 +184,6 @@ class _Ticks(NamedTuple):
 
 
 def _slices_by_tick(lake: Lake, times: TimeRanges, touched: pa.Table) -> _Ticks:
-    """Count the affected messages of each tick, and join the ticks into slices."""
     length = -((times.start - times.end) // _TICKS)
     ticks = _Ticks(times.start, length, np.empty(0, np.int64), np.empty(0, np.int32))
     hops = _touched_hops(lake, times, touched)
@@ -228,7 +226,6 @@ def _of_senders(lake: Lake, table: Table, times: TimeRanges, touched: pa.Table) 
 
 
 def _hops(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame:
-    """Return all hops of the senders of the `touched` hops, with their hash."""
     # If a message was routed by class, such as AMQ.*, table `paths` has the plan of that class.
     own_hash = hop_hash(F.coalesce(CLASS_ID, c.PLAN_ID))
     return _of_senders(lake, HOPS, times, touched).select(*OWN_COLUMNS, HOP, PUT, own_hash)
@@ -240,14 +237,12 @@ def _touched_hops(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame
 
 
 def _touched_puts(lake: Lake, times: TimeRanges, touched: pa.Table) -> DataFrame:
-    """Return the PUT and the put time of the messages that have one of the `touched` hops."""
     return _touched_hops(lake, times, touched).select(PUT, c.PUT_TIME).distinct()
 
 
 def _hops_and_options(
     lake: Lake, times: TimeRanges, touched: pa.Table, puts: DataFrame
 ) -> DataFrame:
-    """Return a row for each hop of some `puts`, and a row with each one's put options."""
     # PUT links a message's hops to its options, and KEY tells apart the messages that share a PUT.
     # The task needs OWN_COLUMNS, which identify the message, only once.
     is_first = F.col(HOP) == 1

@@ -9,8 +9,9 @@ from typing import Final
 from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes
 from clwl_spark.mq.algorithm.rules import BY_NUMBER, SAME_ROUTE, rule_numbers_in_order
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, Algorithm, PlanKind
+from clwl_spark.mq.vocabulary import TIER_OF_WAITING, Algorithm, PlanKind, status_tier
 from clwl_spark.routing.paths.channels import Link
+from clwl_spark.routing.paths.put_plans import chosen_name
 from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.waiting import IneligibleReason
@@ -39,7 +40,7 @@ def why_no_other_route(
     # The put is balanced among the routes to a queue manager if it names one, and otherwise among
     # the instances of its queue.
     is_addressed = plan[c.KIND] == PlanKind.QMGR
-    target = plan[c.RESOLVED_QMGR if is_addressed else c.RESOLVED_OBJECT]
+    target = chosen_name(plan)
     others = _other_candidates(routes.plan.candidates, link, algorithm)
     if not others and is_addressed:
         return f"{link.qmgr} has no other channel for messages that name {target}"
@@ -59,16 +60,10 @@ def why_no_other_route(
 def _why_it_stays(
     routes: PlannedRoutes, link: Link, stay_reason: str, *, is_bound: bool, has_free_route: bool
 ) -> Iterator[str]:
-    """Yield the clause that explains why a message waits, apart from the other routes' obstacles.
+    """Yield the clause that explains why a message waits, unless the other routes' obstacles do.
 
-    Nothing is yielded if those obstacles are the whole explanation.
-
-    Args:
-        routes: the routes that a new put would get when the wait began.
-        stay_reason: why the message can never be reallocated; blank if it can.
-        is_bound: an earlier put of the same handle or group chose the route, so the message never
-            had a choice of its own.
-        has_free_route: another route exists which nothing rules out.
+    `routes` are those of a new put when the wait began. `stay_reason` is blank if the message can
+    be reallocated. `is_bound` means that an earlier put of its handle or group chose the route.
     """
     # MQ balances by channel status, which does not show a blocked channel or a disabled queue.
     new_puts_use_link = link.channel in routes.channels
@@ -88,11 +83,7 @@ def _why_it_stays(
 def _other_candidates(
     candidates: Sequence[Row], link: Link, algorithm: Algorithm
 ) -> dict[str, Row]:
-    """Return the alternatives to a link, by the name that the explanation uses for each.
-
-    They are the other hosts, and the other channels to the same host. Each is represented by its
-    candidate that survives the most rules.
-    """
+    """Return each other host or channel by its name, as the candidate that survives most rules."""
     # ELIMINATED_BY is None for a candidate that survives all rules, so None comes last.
     rule_order: list[int | None] = [*rule_numbers_in_order(algorithm), None]
     best = {}  # A candidate that survives more rules comes later, and replaces the others.
@@ -111,10 +102,7 @@ def _other_candidates(
 
 
 def _obstacle(candidate: Row) -> str | None:
-    """Describe why a candidate gets no messages; None if nothing rules it out.
-
-    The caller appends its name, as in "the channel is RETRYING for QM2".
-    """
+    """Return a text that the caller ends with a name; None if nothing rules a candidate out."""
     # Only the rules on channel status have a `step`. For those, the status itself says more than
     # the rule's name.
     rule = BY_NUMBER.get(candidate[c.ELIMINATED_BY])
@@ -122,6 +110,6 @@ def _obstacle(candidate: Row) -> str | None:
         return f'the rule "{rule.name}" eliminates'
     status = candidate[c.STATUS]
     # A channel that is down is not eliminated if all others are down too, but it is no way out.
-    if rule or STATUS_TIERS.get(status, 1) >= TIER_OF_WAITING:
+    if rule or status_tier(status) >= TIER_OF_WAITING:
         return f"the channel is {status} for"
     return None

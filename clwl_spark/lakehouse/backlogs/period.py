@@ -34,7 +34,7 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Disposition, Persistence
 from clwl_spark.routing.links.hops import HopReader
 from clwl_spark.routing.paths.channels import Link
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.tables import HOP_ENDINGS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS, PATHS
 from clwl_spark.tables import columns as c
@@ -114,7 +114,6 @@ def holding_endings(source: TableSource) -> list[int]:
 
 
 def _queued_at(wait: Row) -> int:
-    """Return when the first message of a wait reached its transmission queue."""
     # REACHED_AT is null unless an earlier wait has delayed the messages.
     return int(wait[REACHED_AT] or wait[FIRST_PUT])
 
@@ -217,10 +216,7 @@ class EarlierWaits:
         return history.times[earliest_capture]
 
     def _start_of_count_row(self, time: int) -> int:
-        """Round a time down, so that no row of the counts has puts on both sides of it.
-
-        A row of the counts covers one ten-minute bucket under one snapshot.
-        """
+        """Round a time down to its ten-minute bucket or its snapshot, as a row of counts does."""
         bucket_start = time // BUCKET * BUCKET
         snapshot_start = self._history.times[self._history.in_force(time)]
         if snapshot_start > time:  # The time is before the first snapshot.
@@ -228,16 +224,12 @@ class EarlierWaits:
         return max(bucket_start, snapshot_start)
 
     def _unfinished_waits(self, since: int, put_before: int | None = None) -> list[Row]:
-        """Return the stored waits that are not over at `since`, or whose outage is not.
-
-        Only the waits of messages that were put before `put_before` count. Its default is `since`.
-        """
+        """Return the waits or outages open at `since`, of puts before `put_before` or `since`."""
         is_open = pc.field(SETTLED_AT) > since
         is_earlier = pc.field(FIRST_PUT) < (put_before or since)
         return list(self._waits.filter(is_open & is_earlier).to_pylist())
 
     def _can_change(self, wait: Row, since: int) -> bool:
-        """Return whether the snapshots after a time can give a stored wait another result."""
         # If the wait or its outage began or ended after `since`, that time came from the very
         # snapshots that may have changed.
         times = (wait[name] or FIRST for name in (REACHED_AT, LEFT_AT, DOWN_SINCE, DOWN_UNTIL))
@@ -263,10 +255,7 @@ class EarlierWaits:
         )
 
     def _can_overflow(self, since: int) -> bool:
-        """Return whether the messages that waited since the last capture can fill a queue.
-
-        The last capture is the one in force at `since`, and only the puts before `since` count.
-        """
+        """Return whether earlier puts that have waited since the last capture can fill a queue."""
         history = self._history
         position = history.in_force(since)
         capture_start = history.times[history.capture_of(position)]
@@ -294,7 +283,7 @@ class EarlierWaits:
         backlogs = []
         for wait in sorted(waits, key=_queued_at):
             worst_ending = endings[wait[ENDING_ID]][0]
-            outage = {name: wait[name] for name in OUTAGE_CELLS}
+            outage = pick(wait, OUTAGE_CELLS)
             backlog = Backlog(
                 link=self._link_of(wait),
                 messages=wait[WEIGHT],
@@ -419,7 +408,7 @@ class PeriodPaths:
         rows = rows_by_path(select_rows(paths, PATH_ID, path_ids), PATH_ID)
         positions = self._history.positions
         in_order = sorted(rows, key=lambda path: (positions[rows[path][0][c.SNAPSHOT_ID]], path))
-        return {path: rows[path] for path in in_order}
+        return pick(rows, in_order)
 
     def traits(self, path: int) -> list[Traits]:
         """List the traits that the messages on a selected path can have.
@@ -477,7 +466,6 @@ def _unsent_places(history: ChannelHistory, status: Row) -> list[_Place]:
 def _is_at(
     history: ChannelHistory, hops: pa.Table, places: Collection[tuple[str, str, int]]
 ) -> pa.ChunkedArray:
-    """Return a mask of the rows of `paths` that use one of some places."""
     # `pc.is_in` compares only one column, so each place becomes a text. A shared queue gets one for
     # each queue manager that puts to it.
     texts = [

@@ -325,7 +325,6 @@ class State:
             self._lines[line].append(self._store(entries[lines == line]))
 
     def _store(self, entries: Longs) -> Longs:
-        """Copy some entries to the file, and return a view of them."""
         start = self._entry_count
         self._entry_count += len(entries)
         self._entries.reserve(self._entry_count)

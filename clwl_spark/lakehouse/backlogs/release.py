@@ -5,8 +5,7 @@ To *follow* messages is to simulate their waits.
 A run replaces the result from one put time on. It records that time first and clears it last, so a
 killed run is simply repeated.
 
-The evidence is the snapshots and channel events. In a range of put times, NEVER is the empty range,
-and FIRST and END are its outermost bounds. Times are in microseconds.
+The evidence is the snapshots and channel events. Times are in microseconds.
 """
 
 import json
@@ -243,10 +242,7 @@ def unapplied_records(lake: Lake) -> TimeRanges:
 
 
 def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
-    """Return all put times from the first day whose snapshots or events have changed.
-
-    `digests` has the current hash of each day's evidence, and the mark has the earlier one.
-    """
+    """Return all put times from the first day whose digest differs from that in the mark."""
     # The XOR leaves the days whose hash differs, or that only one side has. Each range starts just
     # before its day, because new evidence at midnight can end a wait of the day before.
     changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
@@ -285,7 +281,6 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
 
 
 def _delete_results(lake: Lake, times: TimeRanges) -> None:
-    """Delete the recorded results and the held messages of some put times, with their counts."""
     if _has_results(lake, times):
         _replace_results(lake, None, times)
     if lake.count(HELD_COUNTS.name):
@@ -294,10 +289,7 @@ def _delete_results(lake: Lake, times: TimeRanges) -> None:
 
 
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
-    """Follow the outdated puts again, check the counts, and write a new mark.
-
-    The caller holds the lake's lock. The result is that of `release_backlogs`.
-    """
+    """Do the work of `release_backlogs`, while the caller holds the lake's lock."""
     mark = read_mark(lake, HELD_MARKS)
     digests = _evidence_digests(lake)
     # Read first, so that a concurrent commit stays outdated.
@@ -351,13 +343,10 @@ def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
 def _reconcile(
     lake: Lake, rule_set: RuleSet, times: TimeRanges, announce: Announce | None
 ) -> TimeRanges:
-    """Recount the times at which `held_counts` has more messages than `path_counts`.
+    """Recount the times at which `held_counts` exceeds `path_counts`, and return those that change.
 
     The two tables are written at different times, so they can disagree. For example, if a row of
     `messages` is deleted in between, only one of them knows its length.
-
-    Returns:
-        The put times whose held result has changed.
     """
     overdrawn = overdrawn_times(lake, times)
     if not overdrawn:
@@ -376,10 +365,7 @@ def _reconcile(
 
 
 def _evidence_digests(lake: Lake) -> dict[str, str]:
-    """Return a hash for each day, of its valid snapshots and its number of channel failures.
-
-    A failure is an event that shows a channel down. The key is the day's number since 1970.
-    """
+    """Hash each day's valid snapshots and count of channel-down events, by days since 1970."""
     # The load time is hashed too, so that a snapshot which is ingested again counts as a change.
     snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
     loaded_at = {name: time and time.timestamp() for name, time in as_tuples(snapshots)}
@@ -427,12 +413,7 @@ def _release_from(
 def _replace_from(
     lake: Lake, rules: _Rules, since: int, waits: pa.Table, announce: Announce | None
 ) -> _Released:
-    """Simulate the waits of the puts from a time on, apply MQ's records, and store the result.
-
-    Args:
-        waits: the stored waits that can overlap these puts, from `unsettled_waits`.
-        announce: is called with put times before their result changes.
-    """
+    """Simulate the waits of the puts from a time on, apply MQ's records, and store the result."""
     catalog = snapshot_catalog(lake)
     stored = _read_stored(lake, since)
     paths = _paths_from(lake, catalog, since)
@@ -459,7 +440,6 @@ def _replace_from(
 
 
 def _read_stored(lake: Lake, since: int) -> _Stored:
-    """Read the mark, and the held counts of the puts from a time on."""
     mark = read_mark(lake, HELD_MARKS)
     buckets = TimeRanges.of([(since, END)]).rounded(BUCKET)
     counts = collect_rows(lake.read_times(HELD_COUNTS.name, buckets))
@@ -477,13 +457,9 @@ def _store(
     times: TimeRanges,
     announce: Announce | None,
 ) -> _Released:
-    """Replace the held messages and recorded results of some put times.
+    """Replace the held messages and recorded results of some put times, after `announce`.
 
-    Args:
-        new: the rows to store. Its `held` and `results` are None if there are none.
-        new_counts: the counts of its `held`.
-        old: the mark, and the held counts that the lake has for these times.
-        announce: is called first with the put times whose result changes.
+    In `new`, `held` and `results` are None if there are none.
     """
     _store_paths(lake, new.path_rows)
     replaces_held = new.held is not None or old.may_have_messages
@@ -511,13 +487,7 @@ def _store(
 def _can_wait(
     lake: Lake, catalog: SnapshotCatalog, since: int, paths: pa.Table, waits: pa.Table
 ) -> bool:
-    """Return whether any put from a time on can have to wait.
-
-    It can if a stored wait has not ended, if a path waits or blocks a channel, or if a later
-    capture shows a backlog.
-
-    `paths` are the hops of those puts, and `waits` are the stored waits of earlier runs.
-    """
+    """Return whether a stored wait is open, a path waits or blocks, or a capture has a backlog."""
     has_open_waits = waits[WAIT_END].null_count > 0
     has_new_waits = select_rows(paths, ENDING_ID, holding_endings(lake)).num_rows > 0
     return bool(has_open_waits or has_new_waits or captured_backlogs(lake, catalog, since))
@@ -526,15 +496,10 @@ def _can_wait(
 def _first_affected_put(
     lake: Lake, rules: _Rules, since: int, *, has_new_evidence: bool
 ) -> tuple[int, pa.Table]:
-    """Go back from `since` to the earliest put whose result can change.
-
-    `has_new_evidence` means that snapshots, events or records have changed, and not only the hops.
+    """Return the earliest put whose result can change, and the waits unsettled at its capture.
 
     An *exchange* gives a message the path that MQ's records have taken from another, so all puts
     that can exchange paths have to be followed together.
-
-    Returns:
-        That put's time, and the stored waits that had not settled at the capture before it.
     """
     catalog = snapshot_catalog(lake)
     while True:  # Going back can reach waits that had ended by the first guess.
@@ -577,10 +542,7 @@ def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
 
 
 def _captures_after(lake: Lake, catalog: SnapshotCatalog, time: int) -> dict[str, FactTimes]:
-    """Return, for each capture that starts after `time`, when its data was collected.
-
-    A captured queue depth limits only the messages that were put before it was displayed.
-    """
+    """Return when each was collected: a depth limits only the messages put before its display."""
     return {
         snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
         for snapshot in catalog.valid
@@ -615,7 +577,6 @@ def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
 
 
 def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
-    """Return the hops in `paths` of the snapshots that are in force from a time on."""
     names = [snapshot.snapshot_id for snapshot in catalog.refs if snapshot.valid_from > since]
     names.append(catalog.in_force(since) or "")
     # Hop 0 is a path's row of `outcomes`.
@@ -649,10 +610,7 @@ def read_traffic(
 
 
 def _follow(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> Followed | None:
-    """Simulate some traffic, store its new paths and plans, and return its held messages.
-
-    The result is None if no message is held.
-    """
+    """Simulate traffic, store its new paths and plans, and return its held messages, or None."""
     # `starts` has the first steps of each path that can be affected.
     if not planned.plan.starts:
         return None
@@ -700,11 +658,7 @@ def follow_planned(
 def _restart(
     rules: _Rules, waits: pa.Table, since: int, source: TableSource, *, has_new_evidence: bool
 ) -> int:
-    """Return `since`, or the put time of an earlier message whose stored wait can change.
-
-    `source` has the lake's tables in the session that `plan_privately` chooses. `has_new_evidence`
-    means that snapshots, events or records have changed, and not only the hops.
-    """
+    """Return `since`, or the put time of an earlier message whose stored wait can change."""
     history = ChannelHistory(source, rules.rule_set)
     earlier = EarlierWaits(history, RouteCatalog(history, *rules), waits)
     return earlier.restart(since, has_new_evidence=has_new_evidence)
@@ -713,10 +667,7 @@ def _restart(
 def _plan(
     rules: _Rules, waits: pa.Table | None, traffic: Traffic, source: TableSource
 ) -> PlannedRelease:
-    """Plan the steps that some traffic can take, behind the messages of the earlier `waits`.
-
-    `source` has the lake's tables in the session that `plan_privately` chooses.
-    """
+    """Plan the steps that some traffic can take, behind the messages of the earlier `waits`."""
     history = ChannelHistory(source, rules.rule_set)
     routes = RouteCatalog(history, *rules)
     period = PeriodPaths(history, traffic)
@@ -731,10 +682,7 @@ def _plan(
 
 
 def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
-    """Store the new held paths, after the endings that they refer to.
-
-    `rows` are rows of `held_paths`, each with its rows of `hop_endings` under the key ENDINGS.
-    """
+    """Store rows of `held_paths`, after their ENDINGS, which they refer to."""
     if not rows:
         return
     write_endings(lake, [ending for row in rows for ending in row[ENDINGS]])
@@ -766,12 +714,7 @@ def _count(
     table: Table,
     count: Callable[[DataFrame, tzinfo], DataFrame],
 ) -> pa.Table:
-    """Count some messages, and return the rows for `held_counts` or `recorded_counts`.
-
-    Args:
-        held: the messages; None if there are none.
-        count: turns them into rows of `table`.
-    """
+    """Return the rows of `table` that `count` makes of the messages, if there are any."""
     if held is None:
         return lake.arrow_schema(table.name).empty_table()
     return _conform(lake, table, to_arrow(count(held, lake_zone(lake))))
@@ -783,7 +726,6 @@ def _conform(lake: Lake, table: Table, counts: pa.Table) -> pa.Table:
 
 
 def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
-    """Return the buckets in which some held path has gained or lost messages."""
     gained: Counter[tuple[int, int]] = Counter()
     for counts, sign in ((old_counts, -1), (new_counts, 1)):
         # In the counts, put_time is the start of a ten-minute bucket.
@@ -809,10 +751,7 @@ def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: T
 
 
 def _depends_on_records(lake: Lake, since: int) -> bool:
-    """Return whether MQ's records may affect the stored results of the puts from a time on.
-
-    They may if those puts have records, or have results from records that were unloaded since.
-    """
+    """Return whether these puts have records, or results from records that were unloaded since."""
     if not has_records(lake):
         return False
     # A killed run can have stored corrections whose records were unloaded since.
@@ -822,7 +761,6 @@ def _depends_on_records(lake: Lake, since: int) -> bool:
 
 
 def _has_results(lake: Lake, times: TimeRanges) -> bool:
-    """Return whether `recorded_results` has a message from some put times."""
     if not has_records(lake):
         return False
     results = lake.read_times(RECORDED_RESULTS.name, times)

@@ -1,8 +1,4 @@
-"""The routes of the puts that released messages make, planned in as few passes as possible.
-
-A plan has one *copy* for an ordinary put, and one for each receiving queue manager if the put is a
-publication. An *outcome* is the row of `outcomes` that a message gets on one route.
-"""
+"""The routes of the puts that released messages make, planned in as few passes as possible."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
@@ -117,12 +113,7 @@ class RouteTable:
         return PlannedRoutes(put, copies)
 
     def _outcomes(self, plan_index: int, copy: int, begin: int, end: int) -> list[Row]:
-        """Return a row of `outcomes` for each route from `begin` up to `end`.
-
-        A put that has no route to choose from still has one outcome.
-
-        `copy` is the number of the copy, within its plan, that these routes belong to.
-        """
+        """Return a row of `outcomes` for each route from `begin` up to `end`, or one if none."""
         plans = self.plans
         if begin < end:
             # Answers number a route within its sender's routes, and not within the whole array.

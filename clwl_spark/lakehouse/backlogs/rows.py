@@ -16,12 +16,13 @@ import pyarrow as pa
 
 from clwl_spark.lakehouse.backlogs.model import ReleasePlan, Step
 from clwl_spark.lakehouse.counts.dispositions import stored_ending
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.links.hops import ending_rows
 from clwl_spark.routing.links.legs import LegEnding
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.planning.plan_ids import spark_hash
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import HOP_ENDINGS
 from clwl_spark.tables import columns as c
@@ -67,9 +68,7 @@ from clwl_spark.tables.waiting import IneligibleReason
 ENDINGS: Final = "endings"
 """In a row that is not stored yet, its rows of `hop_endings`."""
 OUTAGE_CELLS: Final = (WAIT_CHANNEL, NEXT_QMGR, CHANNEL_STATE, DOWN_SINCE, DOWN_UNTIL)
-_HASHED: Final = [
-    name for name in HELD_PATHS.names if name not in (HELD_PATH_ID, STEP, NO_OTHER_ROUTE)
-]
+_HASHED: Final = other_than(HELD_PATHS.names, HELD_PATH_ID, STEP, NO_OTHER_ROUTE)
 """The columns that a path's ID covers. Adding one would give the stored paths new IDs."""
 AT_PUT: Final = -1
 """In place of a snapshot's position: the message is being put, and not released."""
@@ -190,7 +189,7 @@ def numbered_rows(rows: Sequence[Row], first: Row) -> list[Row]:
 
     Each row also gets the sender, snapshot, plan and names of `first`, which is the first hop.
     """
-    shared = {name: first[name] for name in (c.QMGR, c.SNAPSHOT_ID, FIRST_PLAN_ID)}
+    shared = pick(first, (c.QMGR, c.SNAPSHOT_ID, FIRST_PLAN_ID))
     shared |= {first_name: first[name] for name, first_name in FIRST_NAMES.items()}
     rows = [row | shared for row in rows]
     # The ID is a hash of the rows, so equal paths get the same ID in every run.
@@ -265,10 +264,7 @@ def _delay_cells(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Row:
 
 
 def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterator[Row]:
-    """Yield the row of a wait. If the message stays, its hop comes first.
-
-    `row` is the hop at which it waits, and `cause` is the ending that explains why.
-    """
+    """Yield the row of a wait. If the message stays, its hop (`row`) comes first."""
     step = plan.steps[event.step]
     blocks = event.action == Action.BLOCKS
     cells = step.wait.cells if step.wait else {}
@@ -298,10 +294,7 @@ def _wait_rows(plan: ReleasePlan, event: Event, row: Row, cause: Row) -> Iterato
 
 
 def _wait_cells(end: WaitEnd | None, *, fails: bool) -> Row:
-    """Return the cells that mark a row as a wait. `end` is None while the message stays.
-
-    `fails` means that the message fails at this wait, because it is refused or blocks its channel.
-    """
+    # `end` is None while the message stays. It `fails` if it is refused or blocks its channel.
     return {PART: Part.WAIT.value, WAIT_END: end and end.value, FAILS_NEXT: fails}
 
 

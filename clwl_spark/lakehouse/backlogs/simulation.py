@@ -10,8 +10,6 @@ It uses these terms:
 
 The code is written for one message at a time, which only `State` knows. That repeats the work for
 the messages that are like it (`recipes`).
-
-The constants from _PASSES to _IS_MOVED are the values of `Action`: what a message does at a step.
 """
 
 from bisect import bisect_left
@@ -183,7 +181,6 @@ class Simulation:
     """
 
     def __init__(self, plan: ReleasePlan, messages: Messages, files: ExitStack) -> None:
-        """Start with the backlogs of earlier puts."""
         self.nodes = on_disk(files, len(messages.codes), np.int32)
         self.nodes[:] = messages.codes
         self.kinds = list(messages.kinds.items)
@@ -238,7 +235,6 @@ class Simulation:
                 self._blocks[link] = _Block(cause)
 
     def _schedule_releases(self) -> None:
-        """Note when each link's messages can leave, and which links share a queue."""
         for step in self._steps:
             if step.link and step.wait:
                 self._earlier.setdefault(step.link, 0)
@@ -264,7 +260,6 @@ class Simulation:
             self._note_remaining(link)
 
     def _puts_before(self, time: int) -> int:
-        """Return the number of messages that were put before one of the `turning_points`."""
         return bisect_left(self.nodes.data, time, key=lambda node: self.kinds[node].time)
 
     def _put_range(self, start: int, end: int) -> None:
@@ -295,11 +290,7 @@ class Simulation:
         return Event(Action(action), step, end_of_previous_wait, *details)
 
     def _add_event(self, action: int, step_number: int, last_wait: int, *details: int) -> int:
-        """Add an event to the message's history, and return its new node.
-
-        `details` are the optional fields of an `Event`, in order: `cause`, `left`, `is_over_limit`
-        and `is_in_doubt`.
-        """
+        """Add an event, and return its node. `details` are the optional fields of `Event`."""
         node = self._trie((self._state.node, action, step_number, last_wait, *details))
         if node == len(self.kinds):
             self.kinds.append(self._message_kind)
@@ -314,10 +305,7 @@ class Simulation:
         return index
 
     def _put(self, step_number: int, last_wait: int, *, has_room: bool = False) -> None:
-        """Let a message take a step. It finds the queue full, travels on, or joins a backlog.
-
-        `has_room` skips the check for a full queue, because a reallocation has made it already.
-        """
+        """Let a message take a step. `has_room` means that a reallocation has checked the queue."""
         step = self._steps[step_number]
         # A step has an `overflow` only if its transmission queue can fill. The cause is None while
         # it has room.
@@ -374,7 +362,6 @@ class Simulation:
         self._state.assign((_REASON, link), self._reasons((cause, step_number)))
 
     def _start_block(self, link: Link, block: _Block, wait: int) -> int:
-        """Let the message block a link, and return a wait that no other message has."""
         kind = self._waits.items[wait]
         own_wait = self._waits(kind._replace(block_number=-len(self._waits.items)))
         self._blocks[link] = block._replace(wait=own_wait)
@@ -382,7 +369,6 @@ class Simulation:
         return own_wait
 
     def _is_unsent(self, link: Link, step: Step) -> bool:
-        """Return whether the message is in the backlog that the next capture shows on its link."""
         shown = self._plan.brief_runs.get((link, step.position))
         if shown:
             return self._outlasts_brief_run(shown)
@@ -407,7 +393,6 @@ class Simulation:
             missing -= len(entries)
 
     def _put_each(self, choices: Sequence[Choice], last_wait: int) -> None:
-        """Let a message take one step of each choice. A publication has one for each copy."""
         for choice in choices:
             self._put(self._choose(choice), last_wait)
 
@@ -440,10 +425,7 @@ class Simulation:
         return choice.steps[route]
 
     def _recorded_route(self, choice: Choice) -> int | None:
-        """Return the first route of a choice that leads to where MQ recorded the message.
-
-        The route is an index in the choice's steps. It is None if no record matches any.
-        """
+        """Return the index of the first step to where MQ recorded the message, or None."""
         hops = [self._steps[step_number].row for step_number in choice.recorded]
         record = parse_record(self._message_kind.record or "")
         # All routes of a choice start on the same queue manager.
@@ -453,11 +435,7 @@ class Simulation:
     def _cross_channel(
         self, step_number: int, last_wait: int, wait: int | None = None
     ) -> _Block | None:
-        """Send a message over its channel, and let it make its puts at the other end.
-
-        If the message would block the channel, it is not sent, and the block is returned. `wait`
-        is set if it has waited for this channel.
-        """
+        """Send a message on, or return its block. `wait` is set if it has waited for this."""
         step = self._steps[step_number]
         following = [self._choose(choice) for choice in step.following]
         # A step is forced if the evidence shows that the message left, so it cannot stay to block
@@ -502,10 +480,7 @@ class Simulation:
         return None
 
     def _end_wait(self, wait: int, action: int) -> int:
-        """End the message's wait, and any block that it causes. Return its new node.
-
-        `action` is _IS_SENT or _IS_MOVED. The caller removes the message from its backlog.
-        """
+        """End the wait and any block, and return the new node. The caller updates the backlog."""
         step_number, last_wait, cause, is_over_limit, block_number = self._waits.items[wait]
         step = self._steps[step_number]
         self._state.add((_JOINED, step.link, self._plan.captures[step.position]), -1)
@@ -542,11 +517,7 @@ class Simulation:
         )
 
     def _overflow_cause(self, step: Step) -> int | None:
-        """Return why a step's transmission queue is full now, or None if it has room.
-
-        The largest backlog on the queue gets the blame. Its cause is extended with the cells that
-        describe its outage, such as the channel and the time at which it went down.
-        """
+        """Return the cause and outage of a full queue's largest backlog; None if it has room."""
         if not (step.link and self._is_full(step, self._now)):
             return None
         links = self._links_of_queue[step.link.qmgr, step.link.xmitq]
@@ -562,7 +533,6 @@ class Simulation:
         return self._cause_numbers[reason]
 
     def _release(self, position: int) -> None:
-        """Send, reallocate and limit the backlogs that the snapshot at a position affects."""
         self._now = self._plan.times[position]
         # Until the release ends, `_position` tells the other methods which snapshot applies.
         self._position = position
@@ -586,10 +556,7 @@ class Simulation:
         self._position = AT_PUT
 
     def _apply_captured_depth(self, depth: CapturedDepth, taken_at: int) -> None:
-        """Send the oldest waiting messages, until the rest fit into a captured CURDEPTH (P68).
-
-        `taken_at` is the time at which the depth was displayed.
-        """
+        """Send the oldest waiting messages, until the rest fit into a captured CURDEPTH (P68)."""
         links = self._links_of_queue[depth.qmgr, depth.xmitq]
         lines = {link: self._state.take(link) for link in links}
         # The copies of one message leave in the order of their kinds. `argsort` inverts that order,
@@ -635,14 +602,10 @@ class Simulation:
             self._state.for_each(leaving, depart)
 
     def _exits(self, wait: int) -> Wait:
-        """Return the planned ways in which a waiting message can leave its queue."""
         return self._steps[self._waits.items[wait].step].wait  # type: ignore[return-value]
 
     def _send(self, wait: int, step_number: int) -> _Block | None:
-        """Let a waiting message cross its channel. If it blocks the channel, return the block.
-
-        `step_number` is the step with which it leaves the queue, and not the one at which it waits.
-        """
+        """Let a waiting message leave with the step `step_number`. Return its block, if any."""
         return self._cross_channel(step_number, self._waits.items[wait].after, wait)
 
     def _drain(self, link: Link) -> None:
@@ -683,7 +646,6 @@ class Simulation:
         state.assign((_IN_DOUBT, link), min(state.value((_IN_DOUBT, link)), remaining))
 
     def _reallocate(self, link: Link) -> None:
-        """Move a backlog's eligible messages to other routes. The rest keep their order."""
         state = self._state
 
         def move(wait: int) -> None:
@@ -717,7 +679,6 @@ class Simulation:
         return step_number if can_move else None
 
     def _note_remaining(self, link: Link) -> None:
-        """Add the last events of each message that still waits for a link at the end."""
         state = self._state
         in_doubt = state.value((_IN_DOUBT, link))
         state.assign(_PLACE, self._earlier[link])
@@ -739,7 +700,6 @@ class Simulation:
 
 
 def _max_bindings(plan: ReleasePlan, messages: Messages) -> int:
-    """Return an upper limit for the bindings that all releases make together."""
     # A message binds its group at most once on each hop. Each step allows for a handle that is
     # bound in its release, and for the group of a message that blocks a channel there.
     choices = (choice for step in plan.steps for choice in step.following if choice.by_group)

@@ -5,9 +5,6 @@
 3. `unpack_slices` builds each slice's rows of `held_messages`.
 
 They pass *blocks*: rows with the number of a slice, and some of its tables in Arrow's IPC format.
-
-The plan's `starts` has the first steps of each path. A message's *traits* are the options and
-length that its path depends on. Its *history* is what happens to it in the simulation.
 """
 
 import json
@@ -227,7 +224,6 @@ def _kinds(messages: pa.Table, limits: Sequence[int], times: Sequence[int]) -> p
 
 
 def _is_held(rows: Sequence[Row]) -> bool:
-    """Return whether a history differs from the stored hops, and so has to be stored."""
     # Only the row of a subscriber's copy that was routed has the key SUBSCRIPTION. Such a copy
     # replaces its expected endings, even if it avoids the outage.
     return any(row[PART] == Part.WAIT or SUBSCRIPTION in row for row in rows)

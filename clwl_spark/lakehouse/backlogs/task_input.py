@@ -5,9 +5,6 @@ message's put options. The hops show which path the message took.
 
 *Twins* are identical puts, which have the same KEY. Their hops are mixed up, and have to be divided
 into paths again.
-
-KEY is a hash that a message's hops have in common, and PUT one that they share with its options.
-`hashes` has the hashes of each path's hops, by path ID.
 """
 
 from collections import Counter, defaultdict
@@ -62,10 +59,7 @@ def read_affected(hashes: PathHashes, rows: pa.Table) -> pa.Table:
 
 
 def _match_paths(hashes: PathHashes, hops: pa.Table) -> tuple[pa.Array, NDArray[np.int64]]:
-    """Return the KEY and the path of each message. One that is on none of the paths is left out.
-
-    The sum of a message's hashes identifies its path, in whatever order its hops have arrived.
-    """
+    """Return each message's KEY and path, if it has one: its hashes' sum, in whatever order."""
     key_numbers, keys = pd.factorize(hops[KEY].to_numpy())
     hop_hashes = hops[HOP_HASH].to_numpy()
     sums = np.zeros(len(keys), np.int64)

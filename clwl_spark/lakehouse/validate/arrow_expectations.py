@@ -17,7 +17,6 @@ from clwl_spark.rows import Row
 def _is_out_of_bounds(
     values: pa.Array, min_value: int | None = None, max_value: int | None = None
 ) -> pa.Array:
-    """Return which values would change if they were clamped to the bounds."""
     # A missing bound is null, which the element-wise functions skip.
     lowest = pa.scalar(min_value, pa.int64())
     highest = pa.scalar(max_value, pa.int64())

@@ -33,6 +33,7 @@ from clwl_spark.lakehouse.validate.row_matching import (
     rows_not_in,
 )
 from clwl_spark.mq.algorithm.walk import MAX_HOPS
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, Duplicates, RejectError
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.user_frame import UserFrame
@@ -223,9 +224,8 @@ class Batch:
 
     @property
     def _checksum(self) -> Column:
-        """An aggregate that is equal for the same rows in any order."""
         ignored = {c.RUN_ID, ENDING_ID}
-        names = [name for name in (*self._table.names, c.ERROR) if name not in ignored]
+        names = other_than((*self._table.names, c.ERROR), *ignored)
         return F.sum(hash_columns(names).cast("decimal(28,0)"))
 
     @cached_property
@@ -259,7 +259,6 @@ class Batch:
 
     @property
     def _hop_limit(self) -> int:
-        """The hop limit of the replay: the user's, or else one that the rows suggest."""
         if not self.has_hops:
             return 0
         if self.hops:
@@ -274,7 +273,6 @@ class Batch:
 
     @cached_property
     def _messages(self) -> DataFrame:
-        """The input, or else the messages that the first hops describe."""
         if self.given is not None:
             return self.given
         first_hops = self.first_hops(self.results)
@@ -340,7 +338,7 @@ class Batch:
         if self.equals_replay:
             return []
         key = (*MESSAGE_KEY, HOP) if self.has_hops else MESSAGE_KEY
-        other_columns = [name for name in (*self._table.names, c.ERROR) if name not in key]
+        other_columns = other_than((*self._table.names, c.ERROR), *key)
         columns = self.comparable_columns(other_columns)
         found = self.comparable_results
         expected = self.replay.results
@@ -362,7 +360,7 @@ class Batch:
         # Only a batch shares plans between the snapshots of a timeline.
         if any(ref.continues for ref in self.router.refs):
             ignored |= {c.PLAN_ID, FIRST_PLAN_ID}
-        return [name for name in columns if name not in ignored]
+        return other_than(columns, *ignored)
 
     def as_routed(self) -> "Batch":
         """Return the batch with the hop limit that reproduces its rows, if any does."""
@@ -507,7 +505,6 @@ class Batch:
         return MemoryTables.over(source, tables)
 
     def _plan_tables(self, source: TableSource) -> dict[str, pa.Table | DataFrame]:
-        """Return `route_plans` and `route_candidates` for the first hops."""
         requests, members = self.replanned
         tables = {
             table.name: source.in_memory(table.name, c.PLAN_ID, list(requests))
@@ -521,7 +518,6 @@ class Batch:
         }
 
     def _result_tables(self, results: DataFrame) -> dict[str, DataFrame]:
-        """Return the routed rows as `outcomes`, and as `hops` if they are hops."""
         routed = routed_rows(results).drop(c.ERROR)
         if not self.has_hops:
             return {OUTCOMES.name: routed}
@@ -575,7 +571,7 @@ class Batch:
         """Rebuild a row of `hop_endings` for each `ending_id`, from what the hops show of it."""
         rows = self._counted
         if rows is None:
-            values = [name for name in (*FINAL, c.DEST_OBJECT) if name != DISPOSITION]
+            values = other_than((*FINAL, c.DEST_OBJECT), DISPOSITION)
             groups = routed_rows(self.results).groupBy(ENDING_ID, DISPOSITION)
             rows = to_arrow(groups.agg(*(F.min(name).alias(name) for name in values)))
         rows = rows.filter(pc.field(ENDING_ID).is_valid() & pc.field(DISPOSITION).is_valid())
@@ -604,13 +600,11 @@ def routed_rows(results: DataFrame) -> DataFrame:
 
 
 def _with_empty(source: MemoryTables, tables: Iterable[Table]) -> MemoryTables:
-    """Hide the rows of some tables."""
     empty = {table.name: source.arrow_schema(table.name).empty_table() for table in tables}
     return MemoryTables.over(source, empty)
 
 
 def _highest_put_seqs(state: StateFrame) -> dict[str, int]:
-    """Return the highest `put_seq` that a state has seen of each sender."""
     sender_states = state.sender_states()
     if sender_states is None:
         return {}

@@ -18,6 +18,7 @@ from clwl_spark.lakehouse.validate.outcomes import counted_tables, day_text
 from clwl_spark.lakehouse.validate.results import Arrivals
 from clwl_spark.lakehouse.validate.traffic import disposition_counts, open_endings
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.replan import plan_again
 from clwl_spark.routing.router import Router
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
@@ -47,7 +48,7 @@ class FirstHopPlans(NamedTuple):
 
 def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     """Combine each day's rows that differ only in their message; None if too many are left."""
-    key = [name for name in table.names if name not in _PER_MESSAGE] + [c.ROUTE_SOURCE]
+    key = [*other_than(table.names, *_PER_MESSAGE), c.ROUTE_SOURCE]
     counted = routed.groupBy(*key, day_text(c.PUT_TIME, UTC)).agg(
         F.count(F.lit(1)).alias(WEIGHT),
         F.min(c.PUT_TIME).alias(c.PUT_TIME),

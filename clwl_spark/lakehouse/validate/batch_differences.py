@@ -33,6 +33,7 @@ from clwl_spark.lakehouse.validate.row_matching import (
     rows_not_in,
 )
 from clwl_spark.mq.algorithm.resolution import Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Disposition, End, ObjectType
 from clwl_spark.routing.links.legs import NO_STATUS
@@ -131,7 +132,6 @@ class BatchComparison:
         return first_examples(rows_in(in_doubt, self.batch.results, MESSAGE_KEY))
 
     def _other_puts(self) -> DataFrame:
-        """Return the results whose message exists, but differs in its time, names or the like."""
         batch = self.batch
         columns = [c.PUT_TIME, c.SNAPSHOT_ID, c.ERROR, c.OBJECT_TYPE, *NAMES]
         found = batch.comparable_results
@@ -153,7 +153,6 @@ class BatchComparison:
         return mismatches(with_message, expected, MESSAGE_KEY, columns)
 
     def _impossible_routes(self) -> DataFrame:
-        """Return the rows with a route that their put cannot take, whatever came before it."""
         rows = self._checkable_rows
         put_and_route = [c.OBJECT_TYPE, *NAMES, *_ROUTE, c.BOUND]
         if self.batch.has_hops:
@@ -212,7 +211,7 @@ class BatchComparison:
 
         # Similar puts are planned once, as a class. They can be compared only in what they share.
         planned_as_class = rows_not_in(rows, possible, [c.PLAN_ID])
-        shared_columns = [name for name in columns if name not in _VARIES_WITHIN_CLASS]
+        shared_columns = other_than(columns, *_VARIES_WITHIN_CLASS)
         wrong_for_class = rows_not_in(planned_as_class, possible, shared_columns)
         return wrong_for_plan.union(wrong_for_class)
 
@@ -232,7 +231,6 @@ class BatchComparison:
         return arrivals.where((copies > 0) & (copies < F.col("due"))).withColumn(DETAIL, detail)
 
     def _broken_paths(self) -> DataFrame:
-        """Return the hops that are not on the queue managers that their message was sent to."""
         links = _links_between_hops(routed_rows(self.batch.results))
         sent_to = F.col("to")
         arrived_at = F.regexp_replace("at", r"#\S*", "")  # This drops the `at_seq` of copies.
@@ -294,6 +292,5 @@ def _links_between_hops(hops: DataFrame) -> DataFrame:
 
 
 def _possible_outcomes(requests: Mapping[int, Request], router: Router) -> pa.Table:
-    """List every outcome that the plans of these requests allow."""
     facts = router.plans().facts(requests, router.refs, has_state=False)
     return possible_answers(facts, [ref.snapshot_id for ref in router.refs])

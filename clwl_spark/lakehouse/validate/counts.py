@@ -74,7 +74,6 @@ def attributed_counts(taken: pd.DataFrame) -> pd.DataFrame:
 
 
 def _counted_on(rows: pd.DataFrame, object_type: str, *, name: str, owner: str) -> pd.DataFrame:
-    """Label rows with an object, whose name and queue manager are in two of their columns."""
     labels: dict[str, pd.Series | str] = {
         c.QMGR: rows[owner],
         c.OBJECT_TYPE: object_type,

@@ -193,7 +193,6 @@ class Coverage:
     def _unmatched_names(
         self, gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
     ) -> Iterator[_BlindSpot]:
-        """Yield the names in a comparison that its column cannot have."""
         column = comparison.column
         defined = self._defined_values(column)
         if defined is None:
@@ -242,7 +241,6 @@ class Coverage:
         return columns is not None and all(self._defined_values(name) for name in columns)
 
     def _frames_read_by(self, gate: Gate) -> dict[str, DataFrame]:
-        """Return the tables and views that a gate reads, without a validation's own summaries."""
         frames = {}
         for name in tables_read_by_gate(gate):
             if self.paths and name in PATH_TABLE_COLUMNS:
@@ -259,7 +257,6 @@ class Coverage:
         return None
 
     def _values_in(self, table_and_column: str) -> set[str]:
-        """Return the distinct values in a column such as `queues.qmgr`, which is read once."""
         if table_and_column not in self._values_by_column:
             table, column = table_and_column.split(".")
             if self.snapshot_id:
@@ -271,14 +268,12 @@ class Coverage:
 
     @cached_property
     def _not_followed(self) -> int:
-        """The number of messages whose paths were not followed to their end."""
         sql = "SELECT sum(not_followed) FROM hop_coverage"
         with open_views(read_counts(Lake.of(self.source), HOUR), [sql]) as views:
             return views.query(sql).collect()[0][0] or 0
 
 
 def _with_blind_spot(report: ValidationReport, gate: Gate, spot: _BlindSpot) -> ValidationReport:
-    """Add a note on a gate that passed, or report it as broken or as not evaluated."""
     if spot.effect == _Effect.NOTE:
         return replace(report, notes=(*report.notes, f"{gate.id} passed, but {spot.why}"))
     if spot.effect == _Effect.ERROR and gate.severity == Severity.ERROR:
@@ -293,7 +288,6 @@ def _with_blind_spot(report: ValidationReport, gate: Gate, spot: _BlindSpot) -> 
 
 
 def _no_rows_text(table: str, selected: Mapping[str, Sequence[str]]) -> str:
-    """Return a text such as "traffic has no rows with qmgr QM1 or QM2"."""
     if not selected:
         return f"{table} has no rows to check"
     conditions = [f"{column} {' or '.join(values)}" for column, values in selected.items()]
@@ -303,7 +297,6 @@ def _no_rows_text(table: str, selected: Mapping[str, Sequence[str]]) -> str:
 def _misspelled_keywords(
     gate: Gate, comparison: "Comparison", frames: Mapping[str, DataFrame]
 ) -> Iterator[_BlindSpot]:
-    """Yield the values in a comparison that its column never has, such as progress 'FAILED'."""
     column = comparison.column
     with_column = {table: frame for table, frame in frames.items() if column in frame.columns}
     tables = with_column or names_read_by_gate(gate) - frames.keys()  # A summary has no frame.
@@ -338,7 +331,6 @@ def _distinct_values(frame: DataFrame, column: str) -> set[str]:
 
 
 def _matches_any(comparison: "Comparison", value: str, names: set[str]) -> bool:
-    """Return whether one of a comparison's values or patterns matches any of some names."""
     pattern = re.escape(value)
     if comparison.is_pattern:
         pattern = pattern.replace("%", ".*").replace("_", ".")
@@ -346,7 +338,6 @@ def _matches_any(comparison: "Comparison", value: str, names: set[str]) -> bool:
 
 
 def _blind_aggregates(gate: Expectation, frame: DataFrame) -> Iterator[_BlindSpot]:
-    """Yield the reasons why a maximum, a mean or the like says little about the messages."""
     column = str(gate.words.arguments.get("column"))
     # A null delay means that there was none. Other nulls are unknown values.
     needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")
@@ -360,7 +351,6 @@ def _blind_aggregates(gate: Expectation, frame: DataFrame) -> Iterator[_BlindSpo
 
 
 def _needs_later_hops(gate: Gate) -> bool:
-    """Return whether hops that were not routed could change a gate's verdict."""
     names = set(tables_read_by_gate(gate)) - {"hop_coverage"}
     if names & _OUTAGE_VIEWS:
         return True
@@ -371,7 +361,6 @@ def _needs_later_hops(gate: Gate) -> bool:
 
 
 def _reads_last_hop(gate: Gate) -> bool:
-    """Return whether a gate depends on a column about the end of a path, such as `final_qmgr`."""
     uses = columns_used(gate)
     if uses is None:  # It cannot be parsed, so its text is searched.
         text = gate.words.sql if isinstance(gate, SqlRule) else str(gate.words.arguments)

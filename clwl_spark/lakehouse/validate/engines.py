@@ -42,7 +42,6 @@ class SqliteEngine:
         views: Iterable[SqlView],
         indexes: Mapping[str, Sequence[str]],
     ) -> None:
-        """Load the tables, materialize the views, and create the `indexes` of each by name."""
         self._database = sqlite3.connect(":memory:", isolation_level=None)
         for statement in _PRAGMAS:
             self._database.execute(statement)
@@ -153,7 +152,6 @@ def _sqlite_type(arrow_type: pa.DataType) -> str:
 
 
 def _sqlite_values(column: pa.Array) -> list[Any]:
-    """Return a column's values for SQLite, with timestamps, dates and nested values as text."""
     cells: list[Any] = column.to_pylist()
     kind = column.type
     if pa.types.is_timestamp(kind) or pa.types.is_date(kind) or pa.types.is_nested(kind):

@@ -245,7 +245,6 @@ def selects_no_rows(tables: Mapping[str, TableRows], expectation: Expectation) -
 
 
 def _on_same_rows(expectation: Expectation, expect: str, **arguments: object) -> Expectation:
-    """Return another kind of expectation with the same row condition."""
     given = expectation.words.arguments
     arguments |= only_keys(given, ("row_condition", "condition_parser"))
     definition = expectation.words.model_copy(update={"expect": expect, "arguments": arguments})
@@ -261,7 +260,6 @@ def is_upper_limit(expectation: Expectation) -> bool:
 
 
 def _require_columns(expectation: Expectation, rows: TableRows) -> None:
-    """Check the columns that were not known yet when the suite was read."""
     definition = expectation.words
     is_about_schema = definition.expect.startswith(("expect_table_", "expect_column_to_exist"))
     if expectation.table not in WITH_UNKNOWN_COLUMNS or is_about_schema:
@@ -304,7 +302,6 @@ def _run_on_table(
 def _adjust_for_views(
     expectation: Expectation, validation: ExpectationValidationResult, rows: TableRows
 ) -> ExpectationValidationResult:
-    """Correct a result where Great Expectations misreads one of the lake's views."""
     if _exception_message(validation.exception_info):
         return validation
     if message_shares.is_share_of_messages(expectation):
@@ -318,7 +315,6 @@ def _adjust_for_views(
 def _validate_share_of_messages(
     expectation: Expectation, rows: TableRows
 ) -> ExpectationValidationResult:
-    """Evaluate an expectation with `mostly`, weighting each row by its number of messages."""
     frame = message_shares.without_ignored_rows(
         expectation, _gx_expectation(expectation), rows.frame
     )
@@ -365,7 +361,6 @@ def _validate_with_gx(
     format_name: str,
     max_rows: int = KEPT_ROWS,
 ) -> NativeResults:
-    """Validate a table with Great Expectations, in one of its result formats."""
     if not expectations:
         return {}
     # Types are checked against the stored schema instead, so that pandas and Spark agree.
@@ -427,7 +422,6 @@ def exception_info(error: str) -> dict[str, Any]:
 
 
 def _gx_batch(frame: pd.DataFrame | DataFrame) -> Any:  # noqa: ANN401  (its type is not exported)
-    """Wrap a pandas or Spark DataFrame as a batch that Great Expectations can validate."""
     sources = _gx_context().data_sources
     if isinstance(frame, pd.DataFrame):
         source = sources.add_or_update_pandas("clwl pandas")
@@ -453,11 +447,7 @@ def _gx_context() -> Any:  # noqa: ANN401
 def _gx_expectation(
     expectation: Expectation, convert: Callable[[dict[str, Any]], dict[str, Any]] = dict
 ) -> GxExpectation:
-    """Build the Great Expectations object for an expectation, with its arguments converted.
-
-    Raises:
-        SettingsError: there is none of that name, or it does not take these arguments.
-    """
+    """Raise `SettingsError` if there is none of that name, or it does not take these arguments."""
     definition = expectation.words
     gx_class = expectation_class(definition.expect, f"{expectation.where}: {definition.id}")
     try:
@@ -475,7 +465,6 @@ def _gx_expectation(
 
 
 def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) -> GateFinding:
-    """Return the count and sample of failing rows in a Great Expectations result, or its error."""
     error = _exception_message(validation.exception_info)
     if error:
         return GateFinding(0, error=error)
@@ -498,7 +487,9 @@ def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) 
     failing_groups = details.get(message_shares.FAILING_GROUPS)
     if failing_groups:
         percent = result["unexpected_percent"]
-        share = f"{unexpected:,} of {counted(checked, 'message')}, or {percent:.3g}%"
+        share = (
+            f"{unexpected:,} of {counted(result['element_count'], 'message')}, or {percent:.3g}%"
+        )
         first, *others = _failing_rows(validation, (*keys, message_shares.WEIGHT))
         first = {**first, "detail": f"{first['detail']} (in total {share})"}
         return GateFinding(failing_groups, (first, *others), checked)
@@ -508,7 +499,6 @@ def _gate_finding(validation: ExpectationValidationResult, keys: Sequence[str]) 
 
 
 def _failing_rows(validation: ExpectationValidationResult, keys: Sequence[str]) -> list[Row]:
-    """Return an expectation's failing rows with their keys, or else its unexpected values."""
     result = validation.result or {}
     configuration = validation.expectation_config
     arguments = configuration.kwargs if configuration else {}
@@ -532,7 +522,6 @@ def _failing_row(unexpected: Mapping[str, Any], columns: str, keys: Sequence[str
 
 
 def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
-    """Convert a value for JSON: NumPy to Python, NaN to None, and timestamps and bytes to text."""
     if hasattr(value, "item"):
         value = value.item()
     if isinstance(value, (float, datetime)) and value != value:  # noqa: PLR0124  (NaN, NaT)
@@ -541,10 +530,7 @@ def _jsonable(value: Any) -> Any:  # noqa: ANN401  (whatever a cell has)
 
 
 def _exception_message(info: Mapping[str, Any] | None) -> str:
-    """Return the error that an expectation raised, in one line; blank if none.
-
-    `info` is one dictionary, or has one for each metric that raised.
-    """
+    """Return one line, or blank. `info` is a dictionary, or has one for each metric."""
     info = info or {}
     per_metric = [value for value in info.values() if isinstance(value, Mapping)]
     for document in (info, *per_metric):

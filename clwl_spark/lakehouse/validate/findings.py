@@ -114,10 +114,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
 
 
 def _passing_qmgr_rules(snapshot: Snapshot, rules: Sequence[SqlRule]) -> set[str]:
-    """Return the IDs of the rules TABLE.qmgr that pass, because each row has a queue manager.
-
-    Arrow answers that at once, so a large table need not be loaded into SQLite for it.
-    """
+    # Arrow finds the TABLE.qmgr rules that pass at once, without loading a table into SQLite.
     return {
         f"{table}.qmgr"
         for table in _tables_named(rules)
@@ -159,7 +156,6 @@ def _gate_finding(gate: ExpectationWords | RuleWords, row: Row) -> Finding:
 
 
 def _gate_fault(gate: str, row: Mapping[str, object]) -> Fault:
-    """Identify a failing row by its object, and the names and numbers in its detail."""
     values = re.findall(r"[\w.*/%]*[A-Z\d][\w.*/%]*", str(row.get("detail")))
     return Fault(gate, str(row.get(c.QMGR) or ""), _object_name(row), " ".join(values))
 
@@ -193,7 +189,6 @@ def _run_rules_in_memory(
 
 
 def _with_evidence(snapshot: Snapshot, finding: Finding) -> Finding:
-    """Add to a finding the source file and line of each snapshot row about its MQ object."""
     rows = [
         row
         for table, column in _EVIDENCE_COLUMNS
@@ -207,10 +202,7 @@ def _with_evidence(snapshot: Snapshot, finding: Finding) -> Finding:
 
 
 def _rule_findings(rules: Sequence[SqlRule], results: Sequence[GateResult]) -> Iterator[Finding]:
-    """Yield a suspected delivery problem for each row that fails a SQL quality rule.
-
-    Only rules that name an MQSC command to `confirm` the problem are included.
-    """
+    """Yield a finding for each failing row of the rules that name an MQSC command to `confirm`."""
     commands = {rule.id: rule.words.confirm for rule in rules}
     for result in results:
         command = commands.get(result.gate)

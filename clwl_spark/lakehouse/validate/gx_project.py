@@ -156,7 +156,6 @@ def open_project(
 
 @contextmanager
 def _loading(what: str, fix: str) -> Iterator[None]:
-    """Turn an error in loading the user's code or configuration into a SettingsError."""
     try:
         with silence_gx():
             yield
@@ -234,7 +233,6 @@ def _store(
     runs: Sequence[SuiteRun],
     described: Sequence[SuiteRun],
 ) -> _Stored:
-    """Store the results of `runs`, and the suites of the `described` ones."""
     for run in described:
         context.suites.add_or_update(run.suite)
     stored = {}
@@ -272,7 +270,6 @@ def _run_actions(checkpoint: gx.Checkpoint, report: ValidationReport, stored: _S
 
 
 def _site_context(folder: Path) -> AbstractDataContext:
-    """Return a context for `--data-docs`, which keeps its suites and results in that folder."""
 
     def backend(*parts: str) -> dict[str, Any]:
         path = str(folder.absolute().joinpath(*parts))

@@ -90,7 +90,6 @@ def suite_runs(
 def _configuration(
     gate: Gate, native: ExpectationValidationResult | None
 ) -> ExpectationConfiguration:
-    """Describe a gate as an expectation, with the arguments that were really used."""
     if isinstance(gate, SqlRule):
         # Great Expectations formats the query, and requires it to mention {batch}.
         sql = gate.words.sql.replace("{", "{{").replace("}", "}}")
@@ -120,7 +119,6 @@ def _configuration(
 def _generated_configuration(
     gate: Gate, expectation_type: str, arguments: dict[str, Any]
 ) -> ExpectationConfiguration:
-    """Describe a gate from one of clwl's suite files, with its title, reason and remedy."""
     definition = gate.words
     notes = [_escaped(text) for text in (definition.why, definition.remedy) if text]
     return ExpectationConfiguration(
@@ -148,7 +146,6 @@ def _result(
     *,
     is_generated: bool,
 ) -> ExpectationValidationResult:
-    """Express a gate's result as that of an expectation. A failure also shows its remedy."""
     found = gate.found
     if is_generated and found.failing and gate.remedy:
         configuration = deepcopy(configuration)
@@ -164,7 +161,6 @@ def _result(
 def _result_values(
     found: GateFinding, native: ExpectationValidationResult | None, *, is_generated: bool
 ) -> dict[str, Any]:
-    """Return the observed value and the failing rows, in the keys that Data Docs show."""
     values: dict[str, Any] = dict(native.result) if native else {"observed_value": found.failing}
     if found.rows:
         details = values.get("details") or {}

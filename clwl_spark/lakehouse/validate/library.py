@@ -40,7 +40,6 @@ class _LazyModule(ModuleType):
 
 
 def _defer_import(name: str) -> None:
-    """Register a lazy stand-in for a module, unless it is already imported."""
     spec = importlib.util.find_spec(name)
     if spec is None or name in sys.modules:
         return

@@ -117,7 +117,6 @@ def _days(numbers: DataFrame) -> TimeRanges:
 
 
 def _rows_during(lake: Lake, times: TimeRanges) -> MemoryTables:
-    """Return the lake with only the puts of some times, and the plans of their snapshots."""
     tables = {table.name: lake.read_times(table.name, times) for table in _MATCHED}
 
     # The snapshots of a timeline share plans, so each used timeline is read as a whole.

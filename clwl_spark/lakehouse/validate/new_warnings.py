@@ -95,7 +95,6 @@ def _changes_since(
 def _new_rows(
     lake: TableSource, reports: Sequence[ValidationReport], earlier: Mapping[str, str]
 ) -> Iterator[NewWarning]:
-    """Yield the other gates' rows that the `earlier` validation of their scope does not have."""
     warnings = [
         (earlier[report.scope], result)
         for report in reports

@@ -190,7 +190,6 @@ def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> 
 
 
 def _hops_with_adjacent_days(lake: Lake) -> DataFrame:
-    """Return the weighted paths of a lake's period and of the days around it."""
     paths, counts = current_tables(_with_adjacent_days(lake))
     return counts.groupBy(PATH_ID).agg(F.sum(WEIGHT).alias(WEIGHT)).join(paths.distinct(), PATH_ID)
 
@@ -284,7 +283,6 @@ def _message_counts(lake: TableSource, *, uses_stored_counts: bool) -> DataFrame
 
 
 def _outcome_counts(outcomes: DataFrame, zone: tzinfo, *keys: str) -> DataFrame:
-    """Count routed messages, and those out of order, by put, route, reason code and day."""
     is_recorded = F.col(c.ROUTE_SOURCE) == RouteSource.RECORDED.value
     route = (c.DEST_QMGR, c.DEST_OBJECT, c.CHANNEL, c.CLUSTER, c.XMITQ)
     return outcomes.groupBy(
@@ -381,7 +379,6 @@ def _plans_table(lake: TableSource, planned: DataFrame) -> DataFrame:
 
 
 def _candidates_table(candidates: DataFrame) -> DataFrame:
-    """Return a DataFrame of each put's candidate destinations, for quality rules to query."""
     return candidates.select(
         c.PLAN_ID,
         c.CHOICE,

@@ -1,7 +1,5 @@
 """Match each message with its outcomes or its rejection, to find lost, repeated and unbound ones.
 
-An *offence* is a message with the wrong results. `_offence` lists the kinds.
-
 Source: SEMANTICS 6, P15, P16, P25; CONTRACT, "Messages and outcomes".
 """
 
@@ -224,7 +222,6 @@ def _rows_by_message(
 def _messages_with_binding_keys(
     lake: TableSource, semantics: Semantics, *, compares: bool
 ) -> DataFrame:
-    """Return a DataFrame of messages with their bind option, and hashed MQOPEN and group IDs."""
     object_qmgr = F.coalesce(F.col(c.OBJECT_QMGR), F.lit(""))
     names = (c.QMGR, F.col(c.OBJECT_NAME), object_qmgr)
     has_open = F.lit(semantics.shares_null_opens) | F.col(c.OPEN_ID).isNotNull()
@@ -265,7 +262,6 @@ def row_hash(rows: DataFrame, left_out: Collection[str]) -> Column:
 
 
 def _outcomes_with_routes(lake: TableSource) -> DataFrame:
-    """Return a DataFrame of routed messages with a route hash, DEFBIND and number of copies."""
     default = (
         F.when(F.col(c.BIND_DEFAULT) == DefBind.OPEN.value, _OPEN)
         .when(F.col(c.BIND_DEFAULT) == DefBind.GROUP.value, _GROUP)
@@ -296,7 +292,6 @@ def _outcomes_with_routes(lake: TableSource) -> DataFrame:
 
 
 def _has_no_message_key() -> Column:
-    """True for a row whose qmgr or put_seq is missing."""
     return (F.coalesce(c.QMGR, F.lit("")) == "") | F.col(c.PUT_SEQ).isNull()
 
 
@@ -344,16 +339,12 @@ def _offence(*, has_horizon: bool, may_lack_copies: bool) -> Column:
 
 
 def _binding_key() -> Column:
-    """Return the hash of the MQOPEN or message group that fixes a message's route, or null."""
     option = F.coalesce(F.col(_OPTION), F.col(_DEFAULT))
     return F.when(option == _OPEN, F.col(_OPEN_KEY)).when(option == _GROUP, F.col(_GROUP_KEY))
 
 
 def _offence_totals(messages: DataFrame) -> dict[str, int]:
-    """Count the messages, the puts, and the messages with each offence.
-
-    `suspicious` counts the bound MQOPENs and groups whose messages took several routes.
-    """
+    """Count messages, puts and offences. `suspicious` are the bindings with several routes."""
     route = F.col(_ROUTE)
     # Routing has counted each key at least once. That includes messages that were since deleted,
     # but not duplicates that still await routing.
@@ -404,12 +395,10 @@ def _messages_off_binding(messages: DataFrame, *, has_horizon: bool) -> DataFram
 
 
 def _first_offences(offences: DataFrame) -> DataFrame:
-    """Keep only the first `KEPT_OFFENCES` wrongly routed messages, as examples to report."""
     return offences.orderBy(_OWNER, c.PUT_SEQ).limit(KEPT_OFFENCES)
 
 
 def _with_qmgr_names(lake: TableSource, offences: DataFrame) -> DataFrame:
-    """Replace the queue manager's hash with its name in rows about wrongly routed messages."""
     names = (
         lake.read(MESSAGES.name)
         .select(c.QMGR)
@@ -423,7 +412,6 @@ def _with_qmgr_names(lake: TableSource, offences: DataFrame) -> DataFrame:
 
 
 def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
-    """Count the messages that have no outcome only because they have not been routed yet."""
     if lake.span or not figures["lost"]:
         return 0
     backlog = count_backlog(lake)

@@ -117,7 +117,6 @@ class _PlanRows(NamedTuple):
 
 
 def _plan_with_new_ids(lake: Lake, puts: Sequence[Row], rule_set: RuleSet) -> _PlanRows:
-    """Plan each put whose snapshot still exists, under the put's new ID."""
     plans = []
     candidates = []
     for put, planned in zip(puts, replan_hops(lake, puts, rule_set), strict=True):
@@ -174,10 +173,7 @@ def _note(why: str) -> str:
 
 
 def _as_puts(counts: Counts, hops: DataFrame, plans: DataFrame) -> DataFrame:
-    """Return the hops that have a new plan, as puts on their own queue managers.
-
-    DEFBIND stands in where `bound` is null.
-    """
+    """Return the hops that have a new plan, as puts. DEFBIND stands in where `bound` is null."""
     bind_default = F.col(c.BIND_DEFAULT)
     is_turn = F.isnotnull(c.BOUND) | (bind_default == DefBind.NOTFIXED.value)
     uncertain = _snapshots_with_uncertain_turns(counts)

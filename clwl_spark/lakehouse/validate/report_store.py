@@ -16,6 +16,7 @@ from clwl_spark.lakehouse.validate.library import gx
 from clwl_spark.lakehouse.validate.results import ValidationReport
 from clwl_spark.lakehouse.validate.suites import Gates
 from clwl_spark.lakehouse.validate.views import SnapshotRows
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS
@@ -111,7 +112,7 @@ def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> st
     digest = hashlib.sha256(repr((setup, rows.paths.standbys)).encode())
     for name, table in sorted(rows.arrow.items()):
         # The rows are hashed as CSV, because Arrow's own buffers can differ for equal values.
-        columns = [column for column in table.column_names if column != c.SNAPSHOT_ID]
+        columns = other_than(table.column_names, c.SNAPSHOT_ID)
         text = pa.BufferOutputStream()
         csv.write_csv(table.select(columns), text)
         digest.update(f"{name} {table.num_rows}\n".encode())

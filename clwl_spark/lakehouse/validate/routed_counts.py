@@ -71,7 +71,6 @@ class _TimeSlots:
     starts: tuple[int, ...]
 
     def slot(self, at: Column) -> Column:
-        """Round a column of timestamps down to the start of their time slot."""
         starts = np.array(self.starts)
 
         def round_down(times: pd.Series) -> pd.Series:
@@ -81,7 +80,6 @@ class _TimeSlots:
         return pandas_udf(round_down, "bigint")(at)  # type: ignore[call-overload, no-any-return]
 
     def has(self, at: Column) -> Column:
-        """Return a Spark condition: a timestamp is between the first and last slot boundaries."""
         return at.between(self.starts[0], self.starts[-1])
 
 
@@ -158,7 +156,6 @@ def _corrections(lake: Lake, slots: _TimeSlots) -> pd.DataFrame | None:
 
 
 def _corrections_for_stopped_hops(lake: Lake) -> list[DataFrame]:
-    """Subtract the messages that stop on a queue manager from the objects that they never reach."""
     harmful = [disposition.value for disposition in HARMFUL - {Disposition.LOOPING}]
     stops_here = F.col(DISPOSITION).isin(harmful) & (F.col("final_qmgr") == F.col(AT_QMGR))
     stopped = current_hops(lake).where(_happens()).where(stops_here)
@@ -177,7 +174,6 @@ def _corrections_for_stopped_hops(lake: Lake) -> list[DataFrame]:
 
 
 def _corrections_for_held_hops(lake: Lake) -> list[DataFrame]:
-    """Count the messages that waited for a channel where and when they really went."""
     steps = held_steps(lake).where(_is_counted_here() & F.col(HAPPENS))
     as_routed = only_held(lake, lake.read(HOPS.name)).where(_is_counted_here() & _happens())
     is_hop = F.col(backlogs.PART) == backlogs.Part.HOP.value
@@ -196,7 +192,6 @@ def _corrections_for_held_hops(lake: Lake) -> list[DataFrame]:
 
 
 def _signed_rows(hops: DataFrame, sign: int, objects: dict[str, Column], until: str) -> DataFrame:
-    """Add or subtract each hop on some objects, between its put and the time in `until`."""
     put_time = F.unix_micros(c.PUT_TIME)
     return hops.select(
         *(value.alias(name) for name, value in objects.items()),
@@ -223,7 +218,6 @@ def _is_put_to_queue() -> Column:
 
 
 def _is_counted_here() -> Column:
-    """True for a hop that has a route, and that the previous hop has not counted."""
     return (F.col(c.REASON) == 0) & ~_is_counted_earlier()
 
 
@@ -233,7 +227,6 @@ def _happens() -> Column:
 
 
 def _routed_puts(lake: TableSource) -> DataFrame:
-    """Return the outcomes, and the later hops as puts on their own queue managers."""
     first = lake.read(OUTCOMES.name).withColumn(HOP, F.lit(1))
     later = lake.read_or_empty(HOPS.name).where((F.col(HOP) > 1) & _happens())
     later = later.where(~_is_counted_earlier()).withColumn(c.QMGR, F.col(AT_QMGR))
@@ -252,7 +245,6 @@ def _routed_puts(lake: TableSource) -> DataFrame:
 
 
 def _sum_by_route(puts: DataFrame, slots: _TimeSlots) -> DataFrame:
-    """Count the successful puts by time slot and route."""
     at = F.unix_micros(c.PUT_TIME)
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
     texts = (c.DEST_QMGR, c.CHANNEL, c.XMITQ)
@@ -276,10 +268,7 @@ def _sum_by_route(puts: DataFrame, slots: _TimeSlots) -> DataFrame:
 
 
 def _plan_routes(lake: TableSource) -> DataFrame:
-    """Return a DataFrame of the routes that workload balancing can choose for each kind of put.
-
-    A local route has a blank channel.
-    """
+    """Return the routes that each kind of put can take. A local route has a blank channel."""
     plans = lake.read_or_empty(ROUTE_PLANS.name).select(c.PLAN_ID, c.QMGR)
     routes = lake.read_or_empty(ROUTE_CANDIDATES.name).where(F.col(c.ELIMINATED_BY).isNull())
     channel = F.when(F.col(c.IS_LOCAL), "").otherwise(blank_if_null(c.CHANNEL)).alias(c.CHANNEL)
@@ -345,7 +334,6 @@ def _binding_id(lake: TableSource) -> Column:
 
 
 def _history_resets(lake: TableSource) -> DataFrame:
-    """Return the queue manager and time of each restart of its round-robin workload balancing."""
     starts = lake.read_or_empty(SNAPSHOTS.name).select(
         c.SNAPSHOT_ID, F.unix_micros(c.VALID_FROM).alias(_AT)
     )

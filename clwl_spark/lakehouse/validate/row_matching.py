@@ -73,7 +73,6 @@ def mismatches(
 def _with_closest_difference(
     unexpected: DataFrame, expected: DataFrame, key: Sequence[str], columns: Sequence[str]
 ) -> DataFrame:
-    """Describe how each unexpected row differs from the most similar expected row of its key."""
     candidates = expected.select(
         hash_columns(key).alias("key"), *(F.col(name).alias(f"_{name}") for name in columns)
     )

@@ -82,7 +82,6 @@ def _column_condition(name: str, operator: str, parameter: object) -> Tree:
 
 
 def _pandas_as_sql(text: str) -> str:
-    """Replace pandas' operators and brackets with those of SQL, except inside quotes."""
     with suppress(SqlglotError):
         tokens = [text[token.start : token.end + 1] for token in sqlglot.tokenize(text, _DIALECT)]
         return " ".join(_FROM_PANDAS.get(token, token) for token in tokens)
@@ -177,7 +176,6 @@ def required_in(tree: Tree) -> dict[str, tuple[str, ...]]:
 
 
 def _comparison(node: Tree) -> Comparison | None:
-    """Return the comparison of a column with literal names that a node makes, if it makes one."""
     subject, others = _operands(node)
     ignores_case = isinstance(node, exp.ILike)
     fold = _CASES[exp.Lower] if ignores_case else None
@@ -210,7 +208,6 @@ def _comparison(node: Tree) -> Comparison | None:
 
 
 def _operands(node: Tree) -> tuple[Tree | None, list[Tree]]:
-    """Return what a node compares, and what it compares that with."""
     if isinstance(node, exp.In):
         return node.this, node.expressions
     if isinstance(node, exp.Case):
@@ -244,7 +241,6 @@ def _column_name(node: Tree) -> str:
 
 
 def _text(node: Tree) -> str | None:
-    """Return the value of a constant string expression."""
     if isinstance(node, exp.Upper | exp.Lower | exp.Paren):
         inner = _text(node.this)
         change_case = _CASES.get(type(node), str)

@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.validate.gx_suites import (
     suite_from_file,
 )
 from clwl_spark.lakehouse.validate.scopes import SCOPE_OF_TABLE, WITH_OWN_COLUMNS, columns_by_table
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.parsers import YamlError, load_json, load_yaml
 from clwl_spark.mq.text.small_files import read_small_text
 
@@ -93,7 +94,6 @@ def assertion_files(sources: Sequence[Path | GxSuite]) -> list[Path]:
 def _convert_gx_suites(
     suites: Sequence[GxSuite], default_table: str | None, notes: list[str]
 ) -> Iterator[SuiteDocument]:
-    """Convert Great Expectations' suites, without repeats and without those for other data."""
     tables_by_suite: dict[tuple[str, str | None], set[str]] = defaultdict(set)
     for_other_data = set()
     # The store comes last, because a checkpoint can supply the table of one of its suites.
@@ -143,7 +143,6 @@ def _read_suite_files(
 
 
 def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> list[Path]:
-    """Return a file, or a folder's YAML and JSON files; append skipped subfolders to `notes`."""
     if path.is_file():
         return [path]
     if not path.is_dir():
@@ -170,7 +169,6 @@ def _list_suite_files(path: Path, given: Sequence[Path], notes: list[str]) -> li
 
 
 def _read_suite_file(path: Path) -> SuiteDocument:
-    """Parse a YAML or JSON file of quality gates; raise SettingsError if it is unreadable."""
     try:
         if path.suffix.lower() == ".json":
             with suppress(ValueError):  # The YAML reader then reports the line.
@@ -223,11 +221,7 @@ def is_table_guessed(suite: GxSuite, table: str) -> bool:
 
 
 def _is_for_other_data(suite: GxSuite, table: str) -> bool:
-    """Return whether to skip a suite of a project.
-
-    Raises:
-        SettingsError: it seems to be for clwl, but does not name its table.
-    """
+    """Return whether to skip a suite. Raise if it seems to be for clwl, but names no table."""
     if own_settings(suite.meta).get("skip") is True:
         return True
     if not is_table_guessed(suite, table):
@@ -266,7 +260,7 @@ def _table_in_name(name: str) -> str:
 
     # Names that are also everyday words count last, so `outcomes_of_puts` is about outcomes.
     common_words = ("puts", "flows", "findings", "ladder", "paths", "traffic")
-    tables = [table for table in tables if table not in common_words] or tables
+    tables = other_than(tables, *common_words) or tables
 
     # Several matches are one table if the longest contains the others, as `routed_hops` does.
     longest = max(tables, key=len, default="")
@@ -274,11 +268,7 @@ def _table_in_name(name: str) -> str:
 
 
 def _as_document(suite: GxSuite, table: str) -> SuiteDocument:
-    """Rewrite a Great Expectations suite as the content of one of clwl's suite files.
-
-    Raises:
-        SettingsError: its table is unknown, or it has no expectations.
-    """
+    """Rewrite a suite as one of clwl's files. Raise if it has no known table or no expectations."""
     if table not in SCOPE_OF_TABLE:
         hint = f"; {did_you_mean(table, SCOPE_OF_TABLE)}" if table else ""
         raise SettingsError(
@@ -303,7 +293,6 @@ def _as_document(suite: GxSuite, table: str) -> SuiteDocument:
 
 
 def _as_entry(configuration: "ExpectationConfiguration", default_id: str) -> dict[str, Any]:
-    """Rewrite an expectation as an entry of a suite file. Its `meta` can set the ID and title."""
     arguments = arguments_of(configuration)
     listed = ", ".join(f"{name}={value}" for name, value in arguments.items())
     return {

@@ -333,7 +333,6 @@ def load_gates(  # noqa: PLR0913
 
 
 def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
-    """Return what a quality gate checks: configuration, routed messages or MQ's own records."""
     if isinstance(gate, Expectation) and gate.table not in TABLES:
         return SCOPE_OF_TABLE[gate.table]  # No other validation has that view.
     if suite.scope:
@@ -351,7 +350,6 @@ def _is_user_gate(gate: Gate) -> bool:
 
 
 def _validate_suite(document: SuiteDocument) -> SuiteWords:
-    """Validate a parsed file of quality gates into a model, or raise SettingsError."""
     try:
         suite = SuiteWords.model_validate(document.content)
     except ValidationError as error:
@@ -370,7 +368,6 @@ def _validate_suite(document: SuiteDocument) -> SuiteWords:
 
 
 def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsError:
-    """Convert pydantic's first error in a quality gate file to a SettingsError with its line."""
     # A misspelled key also causes a missing one, so unknown keys are reported first.
     problems = error.errors()
     unknown_keys = [problem for problem in problems if problem["type"] == "extra_forbidden"]
@@ -385,7 +382,6 @@ def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsErr
 
 
 def _allowed_keys(path: YamlPath) -> list[str]:
-    """Return the YAML keys that are valid at a path in a quality gate file, to suggest one."""
     models: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
     model = models.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
     return [info.alias or name for name, info in model.model_fields.items()]
@@ -436,11 +432,7 @@ def _with_quarantine_of(suite: SuiteWords, gate: _AnyGate) -> _AnyGate:
 
 
 def _severity_overrides(suites: Sequence[_Suite]) -> dict[str, SuiteWords]:
-    """Return, by gate, the last suite that lists it under `severities:`.
-
-    Raises:
-        SettingsError: `severities:` names a gate that no suite defines.
-    """
+    """Return, by gate, the last suite whose `severities:` list it. Raise for an unknown gate."""
     known_ids = [gate.id for _, suite in suites for gate in (*suite.expectations, *suite.rules)]
     overrides = {}
     for document, suite in suites:

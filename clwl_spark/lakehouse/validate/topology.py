@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.validate.validate import (
     run_gates_on_batch,
     run_snapshot_gates,
 )
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing.router import Snapshots
@@ -86,7 +87,6 @@ def check_outcomes(batch: Batch, options: ValidationSettings) -> ValidationRepor
 
 
 def _gap_doubts(batch: Batch) -> tuple[str, ...]:
-    """Describe what the snapshots of a batch lack, such as the end of a dump."""
     source = batch.router.snapshots.source
     heads = {head.snapshot_id: head for head in snapshot_catalog(source).ordered}
     used = {request.snapshot_id for request in batch.replanned.requests.values()}
@@ -105,7 +105,6 @@ def _gap_doubts(batch: Batch) -> tuple[str, ...]:
 
 
 def _handle_doubts(batch: Batch) -> tuple[str, ...]:
-    """Describe the messages of a batch that an application's kept handle would strand."""
     source = batch.router.snapshots.source
     is_stated = batch.router.options.wanted.null_open_id or are_handles_stated(Lake.of(source))
     if is_stated or not may_have_lost_routes(source):
@@ -139,7 +138,6 @@ def assess_batch(report: ValidationReport) -> Assessment:
 
 
 def _typed_results(rows: object) -> DataFrame:
-    """Give stored outcomes or hops the columns and types that routing returns."""
     if not isinstance(rows, DataFrame) or rows.isStreaming:
         raise UsageError(
             "check() takes a batch of outcomes or hops, as route() returns them. For a stream, "
@@ -149,7 +147,7 @@ def _typed_results(rows: object) -> DataFrame:
     has_hops = AT_QMGR in given_types
     table = HOP_RESULTS if has_hops else OUTCOME_RESULTS
     check_column_types(given_types, table)
-    missing = [name for name in table.names if name not in given_types]
+    missing = other_than(table.names, *given_types)
     if has_hops and missing:
         raise UsageError(f"the hops have no column {missing[0]!r}; pass what route() returned")
 

@@ -89,7 +89,6 @@ def disposition_counts(endings: DataFrame) -> tuple[DataFrame, Arrivals]:
 
 
 def _arrivals(rows: Sequence[Row]) -> Arrivals:
-    """Total the messages in rows of `disposition_counts`, by how they end."""
 
     def total(selected: Iterable[Row]) -> float:
         # Expected shares give fractions of messages, whose sum has rounding errors.

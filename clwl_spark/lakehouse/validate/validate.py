@@ -267,7 +267,6 @@ class _SnapshotValidation:
         self._validations: list[tuple[ValidationReport, ValidatedSnapshot]] = []
 
     def validate(self, name: str) -> ValidationReport:
-        """Run a snapshot's gates and assertions, and decide on its status."""
         loaded_at = self.lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
         report, digest = self._run_or_reuse_gates(name)
         serialized = None
@@ -342,7 +341,6 @@ class _SnapshotValidation:
 
 
 def _with_statuses(heads: pa.Table, statuses: Mapping[str, str]) -> pa.Table:
-    """Return rows of `snapshots` with new statuses, which are given by snapshot."""
     stored = column_tuples(heads, c.SNAPSHOT_ID, c.STATUS)
     column = heads.field(c.STATUS)
     values = pa.array([statuses.get(name, status) for name, status in stored], column.type)
@@ -483,7 +481,6 @@ def _run_outcome_gates(
     started: float,
     arrivals: Arrivals,
 ) -> ValidationReport:
-    """Run the quality gates on the summaries of routing outcomes, and on how messages end."""
     arrow = collect_if_small(frames, options.in_memory_rows)
     # The put times are only for the report, so the gates do not see them.
     words = frames[MESSAGE_WORDS]
@@ -511,7 +508,6 @@ def _run_outcome_gates(
 
 
 def _period_of(times: pa.Table, span: TimeSpan) -> CoveredPeriod:
-    """Return the period from the first to the last put in rows with `TOTAL_TIMES`."""
     extremes = (pc.min(times[FIRST_PUT]).as_py(), pc.max(times[LAST_PUT]).as_py())
     first, last = (optional_datetime(micros) for micros in extremes)
     return CoveredPeriod(span, first, last)

@@ -29,6 +29,7 @@ from clwl_spark.lakehouse.validate.conditions import required_values
 from clwl_spark.lakehouse.validate.engines import SqlView
 from clwl_spark.lakehouse.validate.scopes import PATH_TABLE_COLUMNS
 from clwl_spark.lakehouse.validate.suites import Gates, tables_read_by_gate
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
@@ -243,7 +244,6 @@ class AllSenderTables(PathTables):
         return replace(sample, flows={**sample.flows, **sample.paths.flows(puts)})
 
     def _flow_filters(self) -> list[dict[str, tuple[str, ...]]]:
-        """Return, for each user's gate on flows, the values that it requires of a put's columns."""
         filters = []
         for gate in self.gates.user_gates:
             tables = tables_read_by_gate(gate)
@@ -255,7 +255,6 @@ class AllSenderTables(PathTables):
 
 
 def _allows(required: Mapping[str, tuple[str, ...]], column: str, value: str) -> bool:
-    """Return whether a gate that requires these values looks at rows with this one."""
     return column not in required or value in required[column]
 
 
@@ -428,7 +427,6 @@ def _read_snapshot_tables(
 
 
 def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
-    """Open the last valid snapshot that starts before this one."""
     heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
     start = next((head.valid_from for head in heads if head.snapshot_id == snapshot_id), None)
     earlier = None if start is None else snapshot_catalog(lake).in_force(start - 1)
@@ -467,7 +465,6 @@ def _put_authority_table(table: losses.ReadTable) -> pa.Table:
 
 
 def _application_findings_table(table: losses.ReadTable) -> pa.Table:
-    """Return the applications that DISPLAY APSTATUS shows as unbalanced."""
     findings = []
     statuses = table(APPLICATION_STATUS.name).to_pylist()
     if statuses:
@@ -594,7 +591,6 @@ def table_views(table: Table, name: str = "") -> list[SqlView]:
 
 
 def _select_with_defaults(table: Table, name: str) -> str:
-    """Return the SQL for a table's rows with MQ's defaults in place of nulls."""
     defaults = TOPOLOGY_DEFAULTS.get(table.name, {})
     expressions = []
     for column in table.columns:
@@ -609,11 +605,10 @@ def _select_with_defaults(table: Table, name: str) -> str:
 
 
 def _select_one_row_per_object(table: Table, name: str) -> str:
-    """Return SQL that keeps one row per MQ object, preferring its definition to DISPLAY output."""
     names = [
         column.name for column in table.columns if column.name not in (c.OBSERVER, c.SNAPSHOT_ID)
     ]
-    keys = [key for key in table.keys if key in names]
+    keys = among(table.keys, names)
     columns = ", ".join(names)
     return (
         f"SELECT {columns} FROM (SELECT {columns}, ROW_NUMBER() OVER ("  # noqa: S608

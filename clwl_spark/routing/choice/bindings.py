@@ -339,7 +339,6 @@ class Bindings:
 
     @cached_property
     def _appended(self) -> TableFile:
-        """The rows that this batch has added to the logs."""
         return self._files.enter_context(closing(TableFile()))
 
     def _new_log_part(self, count: int, read: Callable[[], pa.Table]) -> _LogPart:
@@ -377,7 +376,6 @@ class Bindings:
 
     @cached_property
     def _has_placeholder(self) -> NDArray[np.bool_]:
-        """Whether each route's destination object is the placeholder of a class of names."""
         matches = pc.match_substring_regex(self._plans.routes[c.DEST_OBJECT], QUEUE_PLACEHOLDER)
         return np.array(matches, np.bool_)
 

@@ -266,7 +266,6 @@ class BucketBatch:
     def _route_window(
         self, slices: list[Slice], spool: Spool, duplicates: DuplicateFilter
     ) -> Iterator[RoutedBlock]:
-        """Sort, deduplicate and route the messages in one put_seq range."""
         payloads = Payloads(spool, self._form)
         window = sort_window(self._build_window(slices), slices, payloads)
         window = duplicates.remove_from(window, payloads)
@@ -436,14 +435,12 @@ class BucketBatch:
         return self._answers.with_recorded(codes, is_recorded) if len(is_recorded) else codes
 
     def _update_states(self) -> None:
-        """Update the routing state of each queue manager that has routed a message."""
         for index, (qmgr, state) in enumerate(self._states.items()):
             if self._senders[index].has_routed:
                 self._update_state(index, state)
                 self.chosen[qmgr] = chosen_channels(state)
 
     def _update_state(self, index: int, state: RoutingState) -> None:
-        """Save one sender's balancing history and unexpired bindings in its routing state."""
         sender = self._senders[index]
         if sender.has_routed:
             sender.write_back_history()

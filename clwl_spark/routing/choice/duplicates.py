@@ -225,7 +225,6 @@ class DuplicateFilter:
         return blocks
 
     def _opened(self, messages: Window, payloads: Payloads) -> pa.Array:
-        """Return the OPENED of some messages, as far as the check needs and has them."""
         earlier = self._earlier
         # On Spark, they come with the lookup. Until then, any repeated key asks for one.
         if not earlier.by_id or (earlier.is_joined and not earlier.by_qmgr):
@@ -254,7 +253,6 @@ class DuplicateFilter:
         return is_duplicate
 
     def _were_routed(self, suspects: _Suspects) -> NDArray[np.bool_]:
-        """Return whether each message is among the spilled keys of earlier batches."""
         count = len(suspects.ids)
         was_routed = np.zeros(count, dtype=np.bool_)
         if not count:
@@ -269,7 +267,6 @@ class DuplicateFilter:
         return was_routed
 
     def _load_routed_keys(self, window: Window) -> pa.Table:
-        """Read the keys that earlier batches routed, for a window's senders and put_seq range."""
         low = int(window.put_seq.min())
         high = int(window.put_seq.max())
         tables = [_ROUTED.empty_table()]
@@ -285,7 +282,6 @@ class DuplicateFilter:
         return pa.concat_tables(tables)
 
     def _reject(self, duplicates: _Suspects, payloads: Payloads) -> None:
-        """Build reject blocks for duplicates. If their contents are not at hand, request them."""
         messages = duplicates.messages
         for block in np.unique(messages.block).tolist():
             is_in_block = messages.block == block

@@ -113,10 +113,7 @@ def choose_with_exit(
 
 
 def _chunk_slices(puts: Puts) -> Iterator[slice]:
-    """Yield the ranges of messages to give a message exit at once.
-
-    A range also ends before a newer snapshot, because that may reset the history.
-    """
+    """Yield the ranges to give a message exit at once. A newer snapshot may reset the history."""
     newest_snapshot = np.maximum.accumulate(puts.snapshot)
     snapshot_starts = np.flatnonzero(np.diff(newest_snapshot)) + 1
     for start, end in pairwise([0, *snapshot_starts.tolist(), len(puts.plan)]):

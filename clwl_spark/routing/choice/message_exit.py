@@ -195,7 +195,6 @@ class MessageExit:
         return self._validate_result(returned, destinations)
 
     def _validate_result(self, returned: Any, destinations: pa.Table) -> NDArray[np.bool_]:  # noqa: ANN401
-        """Convert the exit's result to flags, and check that it selects one route per message."""
         column = returned.combine_chunks() if isinstance(returned, pa.ChunkedArray) else returned
         try:
             taken = np.array(pc.fill_null(pa.array(column), False), dtype=np.bool_)

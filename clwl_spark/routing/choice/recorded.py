@@ -127,7 +127,6 @@ class RecordReader:
     def _number_routes(
         self, name_numbers: dict[str, int], other_routes: Sequence[RecordedPut]
     ) -> NDArray[np.int64]:
-        """Return the bucket's routes and `other_routes`, with numbers in place of their names."""
         names = pa.array(list(name_numbers))
         columns = [
             pc.index_in(column, names).fill_null(_UNRECORDED_NAME) for column in self._route_names
@@ -139,7 +138,6 @@ class RecordReader:
 
     @cached_property
     def _route_names(self) -> list[pa.Array]:
-        """The queue manager, destination and channel of all the bucket's routes, as columns."""
         plans = self._plans
         senders = np.arange(len(plans.qmgrs))
         of_planned = np.repeat(senders, np.diff(plans.first_planned_route))
@@ -149,5 +147,4 @@ class RecordReader:
 
 
 def _as_rows(puts: list[list[int]]) -> NDArray[np.int64]:
-    """Convert numbered puts to an array of shape (puts, 3), even if there are none."""
     return np.array(puts, np.int64).reshape(-1, len(RecordedPut._fields))

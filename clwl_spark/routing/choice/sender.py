@@ -127,8 +127,7 @@ class Sender:
     def _credible_times(self, put_time: Longs) -> Longs:
         """Return put times with those from a clock that seems far ahead set to the lowest value.
 
-        A time counts as wrong if it is far ahead of both today and the other puts. Otherwise one
-        such put would stop the daily saved states, and drop all stored bindings.
+        Otherwise one such put would stop the daily saved states, and drop all stored bindings.
         """
         self.judge_clock(put_time)
         if put_time.max() <= self._credible_until:

@@ -161,11 +161,7 @@ def require_columns(present: Collection[str]) -> None:
 def _map_spark_fields(
     messages: DataFrame, stated: FieldMapping, *, may_read: bool
 ) -> tuple[FieldMapping, pa.Table, FieldMapping]:
-    """Choose each column's field.
-
-    Also return a sample, which is empty unless it was needed, and the fields with a vague name
-    whose values could not be checked.
-    """
+    """Also return a sample, if one was needed, and the vague fields that went unchecked."""
     unclear: FieldMapping = {}
 
     def fits(column: str, field: str) -> bool:
@@ -238,7 +234,6 @@ def _read_by_row(unchecked: FieldMapping, types: Mapping[str, str]) -> Iterator[
 
 
 def _is_topic(field: str) -> Column:
-    """True where a field of object types has any spelling of TOPIC."""
     pattern = spellings.OPTIONS[c.OBJECT_TYPE][ObjectType.TOPIC]
     return F.coalesce(unquoted(quoted_column(field).cast("string")).rlike(pattern), F.lit(False))
 
@@ -328,7 +323,6 @@ def _conversion(
 
 
 def _require_zone(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -> None:
-    """Raise if the times can be read only with a zone, and none is known."""
     times = {column: field for column, field in mapping.items() if column in (c.PUT_TIME, PUT_DATE)}
     kind = sample.schema.field(times[c.PUT_TIME]).type
     rows = sample[:_SAMPLE_ROWS]
@@ -346,12 +340,10 @@ def _require_zone(sample: pa.Table, mapping: FieldMapping, options: ReadOptions)
 
 
 def _is_cast(column: str, type_: str) -> bool:
-    """Return whether a field needs only a cast: it has no values, or whole numbers as IDs."""
     return type_ == "void" or (column in spellings.IDENTIFIERS and bool(_WHOLE.fullmatch(type_)))
 
 
 def _cells(field: str, type_: str, name: str, is_topic: Column) -> Column:
-    """Select a column under a name, with a type that Spark can store."""
     cells = quoted_column(field)
     column = name.lower()
     if _is_cast(column, type_):

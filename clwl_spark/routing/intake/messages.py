@@ -1,7 +1,5 @@
 """Validate incoming messages, and attach their plan IDs.
 
-`reject_rules` lists the reasons for rejection.
-
 Source: SEMANTICS S1, P1.
 """
 
@@ -150,7 +148,6 @@ def opened_column(*, by_id: bool) -> Column:
 
 
 def _original_name(column: str) -> str:
-    """Return the column in which a message's value is kept as it was before `with_requests`."""
     return f"given_{column}" if column in _NORMALIZED_COLUMNS else column
 
 
@@ -215,7 +212,6 @@ def _first_error(messages: DataFrame) -> Column:
 
 
 def _meets_condition(messages: DataFrame, rule: RejectRule, column: str) -> Column:
-    """True where one column of a message meets a reject rule's condition."""
     match rule.condition:
         case RejectCondition.EMPTY:
             return F.coalesce(column, F.lit("")) == ""
@@ -234,12 +230,10 @@ def _meets_condition(messages: DataFrame, rule: RejectRule, column: str) -> Colu
 
 
 def _is_valid_time() -> Column:
-    """True where put_time is in the years 1 to 9999. Input files can have others."""
     return F.unix_micros(c.PUT_TIME).between(FIRST, LAST)
 
 
 def _reject_cell(column: str, put_time: Column) -> Column:
-    """Return a rejected message's column as the user supplied it, made safe to store as JSON."""
     if column == c.PUT_TIME:
         return put_time
     cells = F.col(_original_name(column))

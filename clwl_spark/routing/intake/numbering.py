@@ -107,7 +107,6 @@ def with_put_seq(
 
 
 def _is_copy(messages: DataFrame, sender: Column, in_order: WindowSpec) -> Column:
-    """True where a row is a copy of the one before it."""
     types = {name.lower(): type_ for name, type_ in messages.dtypes}
     is_binary = types[c.MESSAGE_ID] == "binary"
     ids = F.col(c.MESSAGE_ID) if is_binary else parse_identifier(c.MESSAGE_ID)

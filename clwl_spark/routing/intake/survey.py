@@ -112,6 +112,5 @@ def _count_puts(
 
 
 def _unclean_mask(names: Iterable[str]) -> Column:
-    """Return the sum of the `_BITS` of those of these columns whose value is not clean."""
     bits = (F.when(~is_clean(name), _BITS[name]).otherwise(0) for name in names)
     return sum(bits, F.lit(0))

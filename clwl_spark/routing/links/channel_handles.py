@@ -110,7 +110,6 @@ def _read_stops(
 
 
 def _stops_of(instance: Instance, reported: Mapping[tuple[str, str, str], list[int]]) -> list[int]:
-    """Return, in order, the times at which either end reported that an instance had ended."""
     sender, channel, receiver = instance
     stops: list[int] = []
     for qmgr, partner in ((sender, receiver), (receiver, sender)):

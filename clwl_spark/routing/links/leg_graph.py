@@ -204,21 +204,18 @@ class LegGraph:
             self._add_legs(new_nodes, missing_bound)
 
     def _missing_bound_routes(self) -> Iterator[tuple[int, Route]]:
-        """Yield each node and route that a message can be bound to, if it has no leg yet."""
         for index, with_leg in self.bound_routes.items():
             possible = self.handle_routes.get(index) or self._routes_at(self.nodes[index].place)
             for route in sorted(possible - with_leg):
                 yield index, route
 
     def _routes_at(self, place: Place) -> set[Route]:
-        """Return the routes that an application's handle or a group can be bound to at a place."""
         # The routes of replies are stored without a queue name, and stand for every name.
         any_queue = self.bindable_routes[place._replace(object_name="")]
         replies = {with_dest_object(route, place.object_name) for route in any_queue}
         return self.bindable_routes[place] | replies
 
     def _add_legs(self, new_nodes: range, missing_bound: Sequence[tuple[int, Route]]) -> None:
-        """Make one pass: add the legs of new nodes, and the missing legs of bound messages."""
         restored: dict[str, dict[Route, int]] = defaultdict(dict)
         for index, route in missing_bound:
             numbers = restored[self.nodes[index].request.qmgr]
@@ -245,7 +242,6 @@ class LegGraph:
     def _read_plans(
         self, indexes: Collection[int], restored: Mapping[str, Collection[Route]]
     ) -> BucketPlans:
-        """Plan some nodes' puts, and return the plans with each sender's `restored` routes."""
         requests = list(dict.fromkeys(self.nodes[index].request for index in indexes))
         facts = self._plans.facts(
             index_requests(requests),
@@ -269,7 +265,6 @@ class LegGraph:
         return with_later_hops(network, self._plans.unplanned(requests))
 
     def _chosen_departures(self, plans: BucketPlans, new_nodes: range) -> list[Departure]:
-        """List the departures of new nodes' choices, and note the routes that these can bind."""
         in_force = self._plans_in_force(plans, new_nodes)
         self.plan_ids += plans.plans[c.PLAN_ID].take(in_force).to_pylist()
         plan_lists = _PlanLists(plans)
@@ -286,7 +281,6 @@ class LegGraph:
         return departures
 
     def _plans_in_force(self, plans: BucketPlans, indexes: range) -> NDArray[np.int32]:
-        """Return the index of the plan that applies to each node in its own snapshot."""
         nodes = self.nodes[indexes.start : indexes.stop]
         requests = {node.request for node in nodes}
         plan_of = {request: plans.index[spark_hash(request)] for request in requests}
@@ -366,7 +360,6 @@ class LegGraph:
     def _outcome_rows(
         self, plans: BucketPlans, departures: Sequence[Departure], nodes: Sequence[Node]
     ) -> pa.Table:
-        """Return the answer that routing gives for each departure, with its hop and request."""
         answer_codes = AnswerCodes(plans)
         codes = answer_codes.codes(
             np.array([departure.plan for departure in departures], np.int64),
@@ -423,7 +416,6 @@ class LegGraph:
         return to, ChannelUse(crossing.instance, node.position, crossing.idle)
 
     def _add_named_nodes(self, node: Node) -> dict[int, int]:
-        """Add a node for each queue name that a put tells apart from its placeholder."""
         if self._ahead is None:
             return {}
         by_name = {}
@@ -460,7 +452,6 @@ class _PlanLists:
         self._first_choice: list[int] = plans.first_choice.tolist()
 
     def routes_of(self, plan: int) -> list[Route]:
-        """List the routes of all of a plan's choices, and its local instance."""
         begin = self._first_route[self._first_choice[plan]]
         end = self._first_route[self._first_choice[plan + 1]]
         local = self._local_instance(plan)

@@ -77,7 +77,6 @@ def count_starts(
 
 
 def _options_column(columns: Collection[str]) -> Column:
-    """Return each message's OPTIONS, reading only the `columns` that can have values."""
     bind_codes = [F.when(F.col(c.BIND) == bind, code) for bind, code in BIND_CODES.items()]
     persistent = F.col(c.PERSISTENT)
     parts = {
@@ -90,7 +89,6 @@ def _options_column(columns: Collection[str]) -> Column:
 
 
 def _times_to_positions(rows: DataFrame, since: NDArray[np.int64]) -> DataFrame:
-    """Replace the put times in the column POSITION by the positions of their snapshots."""
     # A day can have thousands of snapshots, which is too many for a Spark expression.
 
     def locate(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -149,7 +147,6 @@ class StartMap:
     planned_lengths: int = 0
 
     def __call__(self, messages: pa.Table) -> pa.Table:
-        """Add START to valid messages. It is NO_NODE if the transition table lacks their put."""
         if self.class_map is not None:
             messages = self.class_map(messages)
         options = _option_codes(messages)
@@ -183,7 +180,6 @@ class StartMap:
         return messages.append_column(TRAITS, pa.array(traits))
 
     def _name_numbers(self, numbers: Mapping[str, int], messages: pa.Table) -> NDArray[np.int64]:
-        """Return the number of each message's queue name, or else that of its placeholder."""
         classes = self.class_map.classes if self.class_map else None
         if not classes:
             return np.zeros(messages.num_rows, np.int64)
@@ -214,7 +210,6 @@ def valid_from_times(refs: Sequence[SnapshotRef]) -> NDArray[np.int64]:
 
 
 def _positions(since: NDArray[np.int64], put_time: pa.Array) -> NDArray[np.int64]:
-    """Return the position of the snapshot in force at each put time."""
     return np.searchsorted(since, np.asarray(put_time), side="right") - 1
 
 
@@ -226,7 +221,6 @@ def _lengths(messages: pa.Table) -> NDArray[np.int32]:
 
 
 def _option_codes(messages: pa.Table) -> NDArray[np.int32]:
-    """Return each message's OPTIONS. Its bind option is already a code."""
     flags = {HAS_OPEN: messages[c.OPEN_ID].is_valid(), IN_GROUP: messages[c.GROUP_ID].is_valid()}
     if FOR_WALK[c.PERSISTENT] in messages.column_names:
         flags[NONPERSISTENT] = pc.invert(messages[FOR_WALK[c.PERSISTENT]]).fill_null(False)

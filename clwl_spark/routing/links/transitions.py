@@ -117,7 +117,6 @@ def bound_routes(states: Iterable[tuple[str, bytes]]) -> pa.Table:
 
 
 def _distinct_routes(qmgr: str, bindings: pa.Table) -> pa.Table:
-    """Return the BOUND_ROUTES of some of a queue manager's bindings."""
     _, rows = factorize_rows(bindings.select([*NAMES, *ROUTE]))
     columns = {c.QMGR: pa.repeat(qmgr, len(rows))}
     columns |= zip(rows.column_names, rows.columns, strict=True)
@@ -221,7 +220,6 @@ def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[i
 def _add_first_nodes(
     graph: LegGraph, nodes: Iterable[Node], limits: Sequence[int]
 ) -> NDArray[np.int64]:
-    """Add first nodes to a graph, and return their rows of `StartMap.starts`."""
     plan_id_of = cache(spark_hash)
     rows = []
     for node in nodes:
@@ -234,7 +232,6 @@ def _add_first_nodes(
 def _build_table(
     graph: LegGraph, classes: NameClasses | None, stops: Mapping[ChannelUse, int]
 ) -> tuple[Transitions, pa.Table]:
-    """Convert a complete graph to arrays. Return them, and the legs' rows in the same order."""
     nodes = graph.nodes
     node_count = len(nodes)
     distinct_places = dict.fromkeys(node.place for node in nodes)

@@ -160,7 +160,6 @@ class StaleRecord:
 
 
 def _parameter(table: str, column: str, value: object) -> str:
-    """Format a column's value as the MQSC parameter that a DISPLAY would show."""
     if column == c.SUSPENDED:
         return f"SUSPEND({'YES' if value else 'NO'})"
     keyword = KEYWORDS[table].get(column, "CLUSTER")
@@ -205,7 +204,6 @@ def records_used_by(network: Network, qmgr: str) -> list[StaleRecord]:
 
 
 def _has_own_values(network: Network, qmgr: str, record: StaleRecord) -> bool:
-    """Return whether a queue manager is known to have its own values for a record's attributes."""
     if record.kind == "queue" and record.host == qmgr:
         return True
     table = TABLES[record.table]
@@ -252,11 +250,9 @@ def stale_inhibition(put: PlannedPut, step: str, name: str) -> StaleRecord | Non
 
 
 def _outdated_inhibitions(put: PlannedPut, name: str, column: str) -> Iterator[StaleRecord]:
-    """Yield the sender's records that show an object as disabled, though its owner enables it."""
     for record in records_used_by(Network(put.index), put.qmgr):
-        if record.name != name or record.host == record.holder or record.is_newer:
-            continue
-        if column in record.columns and record.cached[column] is False:
+        is_outdated = record.name == name and record.host != record.holder and not record.is_newer
+        if is_outdated and column in record.columns and record.cached[column] is False:
             yield record
 
 
@@ -278,10 +274,7 @@ def _compare_table(network: Network, table: str) -> Iterator[StaleRecord]:
 
 
 def _names_that_may_be_stale(network: Network, table: str) -> set[str]:
-    """Return the names of the objects that some cache shows differently than their owner.
-
-    Most caches agree, so equal records are compared only once, whoever holds them.
-    """
+    # Most caches agree, so equal records are compared only once, whoever holds them.
     snapshot = network.snapshot
     kind = OBJECT_TABLES[table].kind
     columns = (c.QMGR, kind, c.CLUSTER, *COMPARED[table])
@@ -302,7 +295,6 @@ def _names_that_may_be_stale(network: Network, table: str) -> set[str]:
 
 
 def _compare(network: Network, table: str, cached: Row) -> StaleRecord | None:
-    """Compare one record with what its owner displays or defines; None if they may agree."""
     host = cached[c.QMGR]
     kind = OBJECT_TABLES[table].kind
     is_owners_record = cached[c.OBSERVER] == host
@@ -385,7 +377,6 @@ def _differs(network: Network, table: str, column: str, cached: Row, defined: Ro
 
 
 def _connects_differently(network: Network, column: str, cached: Row, defined: Row) -> bool:
-    """Return whether a cached SSLCIPH or CONNAME really differs from the CLUSRCVR's."""
     if network.snapshot.qmgr(cached[c.OBSERVER]).get(c.CHADEXIT):
         return False  # An auto-definition exit can change these on purpose.
     if column == c.SSLCIPH:
@@ -398,7 +389,6 @@ def _connects_differently(network: Network, column: str, cached: Row, defined: R
 
 
 def _owner_shows(network: Network, table: str, column: str, row: Row) -> bool:
-    """Return whether a value in an owner's row is known, rather than an assumed default."""
     kind = OBJECT_TABLES[table].kind
     if column == c.SUSPENDED:
         # No definition states SUSPEND, so only the owner's own display of it counts.

@@ -122,7 +122,6 @@ def _exclusion_reasons(put: PlannedPut, queue: Row, clusters: set[str]) -> Itera
 
 
 def _sharing_fix(put: PlannedPut, queue: Row, sender_clusters: set[str]) -> str:
-    """Return how to make a queue instance visible in one of the sender's clusters."""
     host = queue[c.QMGR]
     common = sender_clusters & put.index.clusters(host)
     if not common:
@@ -136,7 +135,6 @@ def _sharing_fix(put: PlannedPut, queue: Row, sender_clusters: set[str]) -> str:
 
 
 def _resolution_obstacles(put: PlannedPut, name: str) -> Iterator[DetailAndFix]:
-    """Yield (why, fix) if name resolution never looks for a queue in the cluster."""
     qmgrs_named_with_it = [step.object_qmgr for step in put.path if step.object_name == name]
     object_qmgr = qmgrs_named_with_it[-1] if qmgrs_named_with_it else put.named_qmgr
     local = put.own(name)
@@ -183,7 +181,6 @@ def _describe_local_queue(put: PlannedPut, name: str) -> str:
 
 
 def _alter_local_queue(put: PlannedPut, name: str, **attributes: object) -> str:
-    """Format an MQSC ALTER command for a queue on the putting queue manager."""
     return alter_queue(put.own(name) or {c.QTYPE: "QLOCAL", c.QUEUE: name}, **attributes)
 
 
@@ -206,7 +203,6 @@ def _referring_qremote(put: PlannedPut) -> Row | None:
 
 
 def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain a queue name that resolves to nothing, whether opened or the target of an alias."""
     missing = f"{put.qmgr} has no queue {name}"
     if name.startswith("SYSTEM.") and not any(
         queue[c.CLUSTER] for queue in queues_named(put, name)
@@ -239,7 +235,7 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
     in_other_case = {queue[c.QUEUE] for queue in queues_named(put, name)} - {name}
     if in_other_case:
         return missing, f"use the exact name, {join_names(map(quote_name, in_other_case))}"
-    if any(topic[c.TOPIC] == name for topic in put.index.lookup(TOPICS, c.TOPIC, [name])):
+    if put.index.lookup(TOPICS, c.TOPIC, [name]):
         return f"{missing}; that is a topic object", "use a QALIAS with TARGTYPE(TOPIC) to publish"
     return (
         f"{missing}, and neither has any other queue manager in the snapshot",
@@ -248,10 +244,7 @@ def _explain_missing_queue(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_local_qmgr_name(put: PlannedPut) -> DetailAndFix:
-    """Return (why, fix) for a put that names its own queue manager and so misses cluster queues.
-
-    The name can come from a QREMOTE, from the application, or from the transmission header.
-    """
+    """Return (why, fix) for a put that names its own queue manager and so misses cluster queues."""
     names_qmgr = f"names queue manager {put.named_qmgr}, so only local definitions count"
     remote = _referring_qremote(put)
     if remote is not None:
@@ -304,7 +297,6 @@ def _explain_alias_target(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_remote_queue(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain a QREMOTE that is put-disabled, lacks RNAME or RQMNAME, or resolves to another."""
     remote = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
         return _explain_put_disabled(put, name)
@@ -326,7 +318,6 @@ def _explain_remote_queue(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_qmgr_name(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain why the object queue manager name of a put does not resolve."""
     remote = _referring_qremote(put)
     subject = name if remote is None else f"{name} (RQMNAME of {describe_queue(remote)})"
     own_queue = put.own(name)
@@ -353,7 +344,6 @@ def _explain_qmgr_name(put: PlannedPut, name: str) -> DetailAndFix:
 
 
 def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAndFix:
-    """Explain why the sender knows no cluster member, alias or transmission queue of this name."""
     its_clusters = put.index.clusters(name)
     common_clusters = its_clusters & put.index.clusters(put.qmgr)
     no_route = "no transmission queue or queue manager alias of that name, and no DEFXMITQ"
@@ -394,7 +384,6 @@ def _explain_unknown_qmgr(put: PlannedPut, name: str, subject: str) -> DetailAnd
 
 
 def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> DetailAndFix:
-    """Explain a transmission queue that is put-disabled, missing, or of the wrong type or usage."""
     queue = put.own(name)
     if put.reason == Reason.PUT_INHIBITED:
         return _explain_put_disabled(put, name, role)
@@ -413,7 +402,6 @@ def _explain_transmission_queue(put: PlannedPut, name: str, role: str) -> Detail
 
 
 def _explain_named_xmitq(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain why the XMITQ that a remote queue definition names cannot be used."""
     remotes = [queue for queue in put.definitions if queue[c.XMITQ] == name]
     role = f"the XMITQ of {describe_queue(remotes[-1])}" if remotes else "the transmission queue"
     return _explain_transmission_queue(put, name, role)
@@ -442,7 +430,6 @@ def _explain_resolution_loop(put: PlannedPut, _name: str) -> DetailAndFix:
 
 
 def _disabled_topics(put: PlannedPut, name: str) -> list[Row]:
-    """Return the topic objects of this name that have PUB(DISABLED), on any queue manager."""
     topics = put.index.lookup(TOPICS, c.TOPIC, [name])
     return [topic for topic in topics if topic[c.PUB_ENABLED] is False]
 
@@ -521,7 +508,6 @@ def _explain_all_put_disabled(put: PlannedPut) -> DetailAndFix:
 
 
 def _explain_streamq(put: PlannedPut, name: str) -> DetailAndFix:
-    """Explain a put that fails because its STRMQOS(MUSTDUP) copy cannot be put."""
     queue = _describe_local_queue(put, put.name)
     stream_queue = put.own(name)
     if stream_queue is not None and not stream_queue[c.PUT_ENABLED]:

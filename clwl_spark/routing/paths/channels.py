@@ -12,11 +12,11 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import (
     DEFAULT_STATUS,
     QSG_TRANSMIT_QUEUE,
-    STATUS_TIERS,
     TIER_OF_WAITING,
     ChannelType,
     Disposition,
     Reason,
+    status_tier,
 )
 from clwl_spark.routing.paths.caches import STALE_CACHE, records_used_by
 from clwl_spark.routing.paths.connections.pairs import Connection, connection_statuses
@@ -135,7 +135,6 @@ class _ChannelState(NamedTuple):
 
     @property
     def is_down(self) -> bool:
-        """Whether the sending end has a status in which messages wait, such as RETRYING."""
         return status_tier(self.status) >= TIER_OF_WAITING
 
 
@@ -176,7 +175,6 @@ def _cluster_statuses(
 
 
 def _check_cluster_channel(network: Network, link: Link, status: str) -> ChannelCheck:
-    """Return whether a cluster channel can start, given the sender's cached copy of it."""
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest, is_automatic=True))
     if status == "RUNNING":
         return check
@@ -242,7 +240,6 @@ def _possible_holders(network: Network, xmitq: str, senders: Sequence[Row]) -> S
 def _cross_sender(
     network: Network, link: Link, sender: Row, length: int, *, is_queued: bool
 ) -> Crossing:
-    """Return what happens to a message on one sender or server channel."""
     receiving_members: Sequence[str] = ()
     if link.dest in network.snapshot.groups:
         receiving_members = network.other_ends(link.qmgr, link.xmitq, link.dest)
@@ -266,7 +263,6 @@ def _cross_sender(
 
 
 def _receiver_statuses(network: Network, link: Link, receivers: Sequence[str]) -> list[Row]:
-    """Return the status rows of a channel's receiving ends that may belong to this sender."""
     snapshot = network.snapshot
     sender_names = ("", snapshot.groups.get(link.qmgr), *snapshot.hosts(link.qmgr, link.xmitq))
     return [
@@ -278,7 +274,6 @@ def _receiver_statuses(network: Network, link: Link, receivers: Sequence[str]) -
 
 
 def _other_member_doubts(network: Network, link: Link, check: ChannelCheck) -> Iterator[Ending]:
-    """Yield the faults that a shared channel has only if it starts on another member."""
     known_causes = {obstacle.cause for obstacle in check.obstacles}
     for member in network.snapshot.hosts(link.qmgr, link.xmitq):
         if (
@@ -294,7 +289,6 @@ def _other_member_doubts(network: Network, link: Link, check: ChannelCheck) -> I
 
 
 def _other_receiver_doubts(network: Network, link: Link, check: ChannelCheck) -> Iterator[Ending]:
-    """Yield the faults that a channel to a group has only if another member accepts it."""
     causes = {"NO_RECEIVER", *NEGOTIATED} - {obstacle.cause for obstacle in check.obstacles}
     members = set(network.other_ends(link.qmgr, link.xmitq, link.dest))
     if network.before:
@@ -309,11 +303,6 @@ def _other_receiver_doubts(network: Network, link: Link, check: ChannelCheck) ->
                 yield link.doubt("GROUP_MEMBER", link.channel, member, (text, obstacle.fix))
 
 
-def status_tier(status: str) -> int:
-    """Return how workload balancing ranks a channel status: 1 is best, and is used if unknown."""
-    return STATUS_TIERS.get(status, 1)
-
-
 def is_stalled(status: Row) -> bool:
     """Return whether a channel is not down, but does not seem to move its messages."""
     backlog = status[c.BACKLOG] or 0
@@ -322,7 +311,6 @@ def is_stalled(status: Row) -> bool:
 
 
 def _stoppages(network: Network, link: Link, state: _ChannelState) -> Iterator[Ending]:
-    """Yield each reason why a channel does not, or may not, send messages, the most basic first."""
     # The channel of a shared transmission queue can run on another member than the put.
     for qmgr in (link.dest, link.qmgr):
         if qmgr in network.down:
@@ -339,7 +327,6 @@ def _start_command(network: Network, link: Link) -> str:
 
 
 def _get_disabled_stoppages(network: Network, link: Link, state: _ChannelState) -> Iterator[Ending]:
-    """Yield a wait if GET(DISABLED) keeps the channel from reading its transmission queue."""
     xmitq = network.queue(link.qmgr, link.xmitq)
     # MQ itself sets GET(DISABLED) when a sender stops, but not on a cluster's transmission queue.
     is_side_effect = not state.is_cluster_channel and state.is_down
@@ -353,7 +340,6 @@ def _get_disabled_stoppages(network: Network, link: Link, state: _ChannelState) 
 
 
 def _receiver_stoppages(link: Link, receiving: Sequence[Row]) -> Iterator[Ending]:
-    """Yield a wait if the receiving end is STOPPED, or a warning if it is PAUSED."""
     if not receiving:
         return
     channel = link.channel
@@ -370,7 +356,6 @@ def _receiver_stoppages(link: Link, receiving: Sequence[Row]) -> Iterator[Ending
 
 
 def _sender_stoppages(network: Network, link: Link, state: _ChannelState) -> Iterator[Ending]:
-    """Yield the problems that the sending end's status and the channel's definitions show."""
     text = f"channel {link.channel} on {link.qmgr} is {state.status}"
     if state.status == "STOPPED":
         fix = _start_command(network, link)
@@ -425,7 +410,6 @@ def _unreachable_receiver(network: Network, dest: str, channel: str) -> Obstacle
 
 
 def _backlog_doubts(network: Network, link: Link, state: _ChannelState) -> Iterator[Ending]:
-    """Yield a warning if a channel's XQMSGSA suggests a stall, unless its status was changed."""
     qmgr, _, channel, dest = link
     status = state.status
     table = CHANNEL_STATUS if state.is_cluster_channel else MESSAGE_CHANNEL_STATUS
@@ -439,7 +423,6 @@ def _backlog_doubts(network: Network, link: Link, state: _ChannelState) -> Itera
 
 
 def _unserved_endings(network: Network, link: Link) -> Iterator[Ending]:
-    """Yield "waiting" or "unknown" for messages on an XMITQ that no known channel serves."""
     qmgr = link.qmgr
     xmitq = link.xmitq
     # Intra-group queuing needs no channel, and a link that the user supplied is trusted.
@@ -463,10 +446,7 @@ def _crossing(
     *,
     is_queued: bool,
 ) -> Crossing:
-    """Return what happens to a message on a channel, given its faults, MAXMSGL and MSGEXIT.
-
-    `ends` are the channel's definitions, and `problems` the reasons why it may not run.
-    """
+    """Apply MAXMSGL and MSGEXIT. `problems` are the reasons why the channel may not run."""
     qmgr = link.qmgr
     failure = None if is_queued else xmitq_rejection(network, qmgr, link.xmitq, length)
     if failure:
@@ -489,7 +469,6 @@ def _crossing(
 
 
 def _too_big_for_channel(network: Network, link: Link, end: Row, length: int) -> Ending | None:
-    """Return what the sender does with a message that exceeds the MAXMSGL of one channel end."""
     if not length or not end:
         return None
     host = end[c.QMGR]

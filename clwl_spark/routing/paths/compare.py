@@ -92,7 +92,6 @@ class FlowChange:
         return failures | lost_copies
 
     def _is_worse(self, old: Endings, new: Endings) -> bool:
-        """Return whether more messages fail or block with the `new` endings than with the `old`."""
         fails_more = sum(_harmful(new).values()) > sum(_harmful(old).values()) + SHARE_TOLERANCE
         blocking = Disposition.BLOCKING
         blocks_more = share_with(new, blocking) > share_with(old, blocking) + SHARE_TOLERANCE
@@ -203,14 +202,12 @@ def _no_copy(earlier: Ending, cause: str, fix: str) -> Ending:
 
 
 def _path_key(flow: Flow) -> list[object]:
-    """Return a put's resolved names, routes and channels, in a form comparable across snapshots."""
     blank_ids = {c.SNAPSHOT_ID: "", c.PLAN_ID: 0}
     rows = [row | blank_ids for hop in flow.hops for row in (hop.plan, *hop.candidates)]
     return [*rows, *flow.links]
 
 
 def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
-    """Return the endings whose share of messages is larger in `new`, with the increase."""
     gains = {}
     for ending, share in new.items():
         increase = share - old.get(ending, 0.0)
@@ -220,7 +217,6 @@ def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
 
 
 def _losses(old: Endings, new: Endings) -> dict[Ending, float]:
-    """Return the endings whose share of messages is smaller in `new`, with the decrease."""
     return _gains(new, old)
 
 
@@ -229,7 +225,6 @@ def _harmful(endings: Endings) -> dict[Ending, float]:
 
 
 def _readable_share(endings: Endings) -> float:
-    """Return the share of the messages that arrive where an application can get them."""
     return sum(
         share for ending, share in endings.items() if ending.has_arrived and not ending.is_harm
     )
@@ -366,7 +361,6 @@ class FlowComparison:
 
 
 def _describe_worst_impact(impacts: Sequence[EndingImpact]) -> str:
-    """Describe the first of some ranked failures or doubts, and how many flows they all affect."""
     ending = impacts[0].ending
     put = impacts[0].changes[0].put
     messages = f"messages from {put.qmgr} to {put.target}"

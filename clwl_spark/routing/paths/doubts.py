@@ -1,7 +1,5 @@
 """The reasons why MQ may not route a put as its plan predicts.
 
-Each doubt is an unknown `Ending`, which says what to capture or check.
-
 Source: SEMANTICS 11.
 """
 
@@ -54,7 +52,6 @@ def publication_doubts(network: Network, qmgr: str, *, is_clustered: bool) -> It
 
 
 def _caveat_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[Ending]:
-    """Yield a warning if an exit or an incomplete DISPLAY can affect a choice of remote routes."""
     qmgr = hop.place.qmgr
     if all(candidate[c.IS_LOCAL] for candidate in hop.candidates):
         return
@@ -67,7 +64,6 @@ def _caveat_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
 
 
 def _unjoined_host_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a warning for each destination that may never have advertised its queue."""
     if topic_string(hop.plan) is not None:
         return
     for route in hop.routes:
@@ -88,7 +84,6 @@ def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
 
 
 def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a warning if a full repository still lists a deleted instance that a put may use."""
     qmgr = hop.place.qmgr
     topic = topic_string(hop.plan)
     if topic is None:
@@ -118,7 +113,6 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
 
 
 def _deleted_queues_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
-    """Return the records of deleted cluster queues that a put's sender may still be given."""
     qmgr = hop.place.qmgr
     is_queue = hop.plan[c.KIND] == PlanKind.QUEUE
     name = hop.plan[c.RESOLVED_OBJECT] if is_queue else hop.plan[c.RESOLVED_QMGR]
@@ -130,7 +124,6 @@ def _deleted_queues_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
 
 
 def _deleted_topics_to_learn(network: Network, qmgr: str, topic: str) -> list[StaleRecord]:
-    """Return the records of deleted cluster topics that a publisher may still be given."""
     records = [record for record in deleted_objects(network, "topic") if record.covers(topic)]
     if not records:
         return []
@@ -151,7 +144,6 @@ def _not_ruled_out(
 
 
 def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a warning for a QREMOTE whose RQMNAME is blank or local. IBM documents 2087 for it."""
     qmgr = hop.place.qmgr
     plan = hop.plan
     may_use_qremote = len(plan[c.RESOLUTION_PATH] or ()) > 1 or plan[c.XMITQ]
@@ -168,7 +160,6 @@ def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
 
 
 def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a warning if the members' files disagree about a shared queue that a put uses."""
     name = hop.plan[c.XMITQ] or hop.plan[c.RESOLVED_OBJECT] or ""
     hosts = network.snapshot.hosts(hop.place.qmgr, name)
     definitions = [network.queue(host, name) for host in hosts]
@@ -184,7 +175,6 @@ def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
 
 
 def _receiving_member_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
-    """Yield a warning if a message for a group depends on which member accepts the channel."""
     plan = hop.plan
     if plan[c.KIND] != PlanKind.XMITQ or plan[c.REASON]:
         return

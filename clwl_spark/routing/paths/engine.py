@@ -1,7 +1,5 @@
 """The path engine: follow any number of puts to their dispositions, in one batch per hop.
 
-Create a `Paths` from a snapshot and a rule set, and pass the puts to its method `flows`.
-
 A change is a second `Paths` on a changed `Snapshot`, and `compare_flows` finds the differences.
 
 Source: SEMANTICS 11; Hughson's deck, "Routing Into and Out of clusters".
@@ -33,6 +31,7 @@ from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests, topic_str
 from clwl_spark.routing.paths.queues import channel_fallback
 from clwl_spark.routing.paths.subscriptions import Arrival, Subscription, find_subscribers
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import pick
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import keep_lazy
 from clwl_spark.tables import SUBSCRIPTIONS
@@ -188,7 +187,7 @@ class Paths:
                     build_hop(put, planned.plan, planned.routes, self.network, planned.candidates)
                 )
             self.flow_hops.update(zip(uncached, self.flow_hops_of(hops), strict=True))
-        return {put: self.flow_hops[put] for put in puts}
+        return pick(self.flow_hops, puts)
 
     def flow_hops_of(self, hops: Collection[Hop]) -> list[FlowHop]:
         """Work out what becomes of the messages at each of these hops, given their routes."""
@@ -210,7 +209,6 @@ class Paths:
         ]
 
     def _with_dynamic_queue(self, flow_hop: FlowHop) -> FlowHop:
-        """Report a delivery to an assumed dynamic queue under its pattern, such as `AMQ.*`."""
         put = flow_hop.hop.place
         plan = flow_hop.hop.plan
         if plan[c.KIND] != PlanKind.LOCAL or topic_string(plan) is not None:
@@ -242,7 +240,7 @@ class Paths:
             batch = unplanned[start : start + _MAX_REQUESTS_PER_PASS]
             topology = self.network.snapshot.topology_for(batch)
             self.plans.update(plan_requests(batch, topology, rules))
-        return {request: self.plans[request] for request in requests}
+        return pick(self.plans, requests)
 
     def unplanned(self, requests: Collection[Request]) -> list[Request]:
         """Return the requests that need a planning pass, with their probable later hops."""
@@ -288,7 +286,6 @@ class Paths:
 def _endings_of_copies(
     copies: Iterable[tuple[Put, float]], flows: Mapping[Put, Flow]
 ) -> dict[Ending, float]:
-    """Add up the endings of puts to STREAMQs, each weighted by its share of the messages."""
     totals: dict[Ending, float] = defaultdict(float)
     for copy, copied_share in copies:
         for ending, share in flows[copy].endings.items():

@@ -84,7 +84,6 @@ def openable_names(network: Network) -> set[OpenableName]:
 def _openable_near(
     network: Network, names: Collection[str], senders: Collection[str]
 ) -> set[OpenableName]:
-    """Return the openable names, without the queues that are neither named nor seen by a sender."""
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, senders)
     clusters = {receiver[c.CLUSTER] for receiver in receivers} - {""}
     return _openable(
@@ -99,7 +98,6 @@ def _openable_near(
 
 
 def _openable(network: Network, queues: Condition) -> set[OpenableName]:
-    """Return the names of the selected queues and of all topics, without MQ's own."""
     names = (*_queue_names(network, queues), *_topic_strings(network))
     return {
         name for name in names if not (name.object_qmgr or name.object_name).startswith(_INTERNAL)
@@ -107,7 +105,6 @@ def _openable(network: Network, queues: Condition) -> set[OpenableName]:
 
 
 def _queue_names(network: Network, queues: Condition) -> Iterator[OpenableName]:
-    """Yield the queues, queue manager aliases and cluster members that a put can name."""
     snapshot = network.snapshot
     object_type = ObjectType.QUEUE.value
     qmgrs_and_groups = network.defined.union(snapshot.groups.values())
@@ -130,7 +127,6 @@ def _queue_names(network: Network, queues: Condition) -> Iterator[OpenableName]:
 
 
 def _topic_strings(network: Network) -> Iterator[OpenableName]:
-    """Yield each topic object's string, and a string that matches each subscription."""
     object_type = ObjectType.TOPIC.value
     cluster_topics = set()
     topics = network.snapshot.distinct(TOPICS.name, (c.QMGR, c.CLUSTER, c.TOPICSTR, c.TOPIC))

@@ -72,7 +72,6 @@ def _explain_failed_put(put: PlannedPut, ending: Ending) -> DetailAndFix:
 
 
 def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending | None:
-    """Return an unknown ending if a put may fail only because definitions were not ingested."""
     qmgr = put.qmgr
     if put.reason in (Reason.PUT_INHIBITED, Reason.CLUSTER_PUT_INHIBITED):
         return None
@@ -92,7 +91,6 @@ def _missing_definitions(network: Network, put: PlannedPut, name: str) -> Ending
 
 
 def _missing_from_cluster(network: Network, qmgr: str, name: str) -> Ending | None:
-    """Return an unknown ending if a member that was not ingested may advertise a name."""
     host = possible_host(network, qmgr)
     if host:
         text = f"{name} is not in the snapshot, which lacks the dump of {host}"

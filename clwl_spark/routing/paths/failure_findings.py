@@ -43,7 +43,6 @@ def put_failures(put: PlannedPut) -> list[Finding]:
 
 
 def _as_failure_of_channel(put: PlannedPut, refusal: Ending) -> Ending:
-    """Return what a receiving channel does after its put fails: dead-letter it, or block."""
     network = Network(put.index)
     fallbacks = (
         channel_fallback(network, put.qmgr, channel, 0) for channel in put.channels or [""]

@@ -438,7 +438,6 @@ _Group = list[Finding]
 
 
 def _group_by_cause(findings: Iterable[Finding]) -> list[_Group]:
-    """Group each finding under a deeper one, or one of its own kind, that shares a subject."""
     groups: list[_Group] = []
     by_subject: dict[tuple[str, ...], list[_Group]] = defaultdict(list)
     deepest_first = sorted(
@@ -468,10 +467,7 @@ def _group_by_cause(findings: Iterable[Finding]) -> list[_Group]:
 def _combined_flows(
     findings: Iterable[Finding], exact: Iterable[AffectedFlow]
 ) -> list[AffectedFlow]:
-    """List the distinct flows that some findings affect, most messages first.
-
-    The flows in `exact` replace those of the findings with the same sender and target.
-    """
+    """List the distinct flows, most messages first. One in `exact` replaces the findings' own."""
     # Several findings can describe the same messages, so a put keeps only its largest share.
     flows = [flow for finding in findings for flow in finding.flows]
     flows.sort(key=lambda flow: flow.share)
@@ -483,7 +479,6 @@ def _combined_flows(
 
 
 def _merge_group(group: _Group) -> Finding:
-    """Merge related findings into the first, with the worst impact and all their evidence."""
     cause, *absorbed = group
     impact = min(finding.impact for finding in group)
 

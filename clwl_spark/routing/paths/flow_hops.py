@@ -1,8 +1,5 @@
 """Work out what becomes of the messages on each route of one hop.
 
-`evaluate_hop` adds to a hop what its plan does not show: whether each channel runs, whether each
-queue takes the message, and which subscribers get a copy.
-
 Source: SEMANTICS 11.
 """
 
@@ -143,7 +140,6 @@ def publication_arrivals(hop: Hop, snapshot_id: str) -> list[Arrival]:
 def _publish_locally(
     network: Network, hop: Hop, arrival: Arrival, subscribers: Subscribers
 ) -> Iterator[Transfer]:
-    """Yield what becomes of a publication on the hop's own queue manager."""
     # In both cases, the local subscribers got their copies when it was first put.
     is_forwarded_by_publisher = not arrival.is_local and hop.place.object_qmgr == arrival.qmgr
     if hop.is_queued or is_forwarded_by_publisher:
@@ -159,7 +155,6 @@ def _publish_locally(
 def _follow_branches(
     network: Network, hop: Hop, arrivals: Mapping[str, Arrival], subscribers: Subscribers
 ) -> Iterator[Transfer]:
-    """Yield what becomes of the messages on each route of a hop. `arrivals` is by queue manager."""
     statuses = {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.STATUS] for row in hop.candidates}
     for branch in hop.branches:
         crossing = _branch_crossing(network, hop, branch, statuses)
@@ -195,10 +190,7 @@ def _branch_crossing(
 def _follow_branch(
     network: Network, hop: Hop, branch: Branch, crossing: Crossing | None
 ) -> Transfer:
-    """Work out what becomes of the messages on one route of a put: an ending, or a further put.
-
-    There is neither if the route ends at a topic, whose subscribers are handled separately.
-    """
+    """Return an ending or a further put; neither at a topic, whose subscribers come separately."""
     # A branch's share is divided among a publication's copies, while a transfer counts each copy.
     copies = hop.plan["choices"] if branch.route else 1
     share = branch.share * copies
@@ -227,10 +219,7 @@ def _branch_ending(
 
 
 def _ending_outside_snapshot(network: Network, end: RouteEnd, link: Link) -> Ending:
-    """Return the ending of messages sent to a queue manager that was not ingested.
-
-    It is unknown, unless the sender's cluster cache shows a local queue there.
-    """
+    # The ending is unknown, unless the sender's cluster cache shows a local queue there.
     cached = network.snapshot.lookup(QUEUES, c.QUEUE, [end.object_name], observer=link.qmgr)
     is_local_queue = any(
         row[c.QMGR] == link.dest and row[c.QTYPE] == QueueType.QLOCAL for row in cached
@@ -251,10 +240,7 @@ def _fan_out(
     arrival: Arrival,
     subscriptions: Sequence[Subscription],
 ) -> Iterator[Transfer]:
-    """Yield where each subscriber's copy of a publication goes on one queue manager.
-
-    `transfer` is how the publication gets to that queue manager.
-    """
+    """Yield where each subscriber's copy goes, once `transfer` has brought the publication."""
     if transfer.crossing and not subscriptions:
         yield transfer._replace(ending=no_subscriber_ending(network, arrival))
     length = hop.place.length

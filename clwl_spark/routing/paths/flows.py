@@ -1,8 +1,5 @@
 """Flows: all paths of one put, and the share of its messages with each ending.
 
-A `FlowHop` says what becomes of the messages at one hop. A `Flow` adds up the hops of a put, each
-weighted by how often a message gets there.
-
 Source: SEMANTICS 11.
 """
 
@@ -28,7 +25,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.routing.paths.queues import as_nonpersistent, channel_fallback
 from clwl_spark.routing.paths.visits import SHARE_DECIMALS, Loop, walk_hops
-from clwl_spark.rows import Row, json_list
+from clwl_spark.rows import Row, json_list, pick
 
 Endings = Mapping[Ending, float]
 
@@ -141,7 +138,6 @@ def share_with(endings: Endings, *dispositions: Disposition) -> float:
 
 
 def _is_origin_of(flow_hop: FlowHop, ending: Ending) -> bool:
-    """Return whether an ending arises at a hop, or results from a put that fails there."""
     own_endings = list(flow_hop.doubts)
     for transfer in flow_hop.transfers:
         own_endings += filter(None, (transfer.wait, transfer.ending))
@@ -182,7 +178,7 @@ def build_flow(
         ]
 
     hop_numbers, expected = walk_hops(put, onward, max_hops)
-    reached = {hop_put: flow_hops[hop_put] for hop_put in hop_numbers}
+    reached = pick(flow_hops, hop_numbers)
     shares = chain(
         _first_put_refusals(network, put, flow_hops[put]),
         _endings_on_routes(reached, expected.visits, waits=waits),
@@ -203,10 +199,7 @@ def build_flow(
 def _first_put_refusals(
     network: Network, put: Put, flow_hop: FlowHop
 ) -> list[tuple[Ending, float]]:
-    """Return the failures of a flow's first put, with shares.
-
-    An application gets a reason code, while a channel dead-letters the message or blocks.
-    """
+    # An application gets a reason code, while a channel dead-letters the message or blocks.
     refusals = _refusals(flow_hop)
     if not refusals or put.via != Via.CLUSTER:
         return refusals
@@ -217,7 +210,6 @@ def _first_put_refusals(
 def _endings_on_routes(
     reached: Mapping[Put, FlowHop], visits: Sequence[float], *, waits: bool
 ) -> Iterator[tuple[Ending, float]]:
-    """Yield the endings on the routes of all hops, each with its share of the flow's messages."""
     for flow_hop, visit_count in zip(reached.values(), visits, strict=True):
         if not isfinite(visit_count):
             continue  # The hop is in a closed loop, whose messages never end.
@@ -231,7 +223,6 @@ def _endings_on_routes(
 
 
 def _total_endings(network: Network, put: Put, shares: Iterable[tuple[Ending, float]]) -> Endings:
-    """Add up the shares of equal endings, and adjust them to the put's persistence."""
     totals = sum_shares(shares)
     if put.persistence == Persistence.NO:
         totals = sum_shares(
@@ -245,7 +236,6 @@ def _total_endings(network: Network, put: Put, shares: Iterable[tuple[Ending, fl
 
 
 def _refusals(flow_hop: FlowHop) -> list[tuple[Ending, float]]:
-    """Return the failures of the MQPUT at one hop, each with its share of the messages."""
     return [
         (transfer.ending, transfer.share)
         for transfer in flow_hop.transfers
@@ -256,7 +246,6 @@ def _refusals(flow_hop: FlowHop) -> list[tuple[Ending, float]]:
 def _transfer_endings(
     transfer: Transfer, reached: Mapping[Put, FlowHop]
 ) -> list[tuple[Ending, float]]:
-    """Return the endings, with shares, of messages that end on a route or fail at its far end."""
     next_put = transfer.to
     if next_put is None:
         # A refusal is counted for whoever made the put: the previous hop, or the application.

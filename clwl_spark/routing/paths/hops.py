@@ -31,7 +31,6 @@ def build_hop(
 
 
 def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
-    """Return the next put of a message sent over a SDR or SVR, or that it leaves the snapshot."""
     queue = plan[c.RESOLVED_OBJECT]
     object_qmgr = plan[c.RESOLVED_QMGR]
     xmitq = plan[c.XMITQ]
@@ -43,7 +42,6 @@ def _point_to_point_branch(put: Put, plan: Row, network: Network) -> Branch:
 
 
 def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch:
-    """Return where one cluster route takes a put's messages: to a further put, or to their end."""
     share = route[EXPECTED_SHARE]
     if route.get(c.PUT_REASON):
         return Branch(share, route, end=_dead_end(put, route[c.PUT_REASON]))
@@ -66,7 +64,6 @@ def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch
 
 
 def _next_put(put: Put, plan: Row, dest: str) -> Put:
-    """Return the put that a cluster channel makes at its receiving end."""
     topic = topic_string(plan)
     if topic is not None:
         return put.published(dest, topic)
@@ -77,7 +74,6 @@ def _next_put(put: Put, plan: Row, dest: str) -> Put:
 
 
 def _dead_end(put: Put, reason: int) -> RouteEnd:
-    """Build the end of a route that goes no further, because its put fails with `reason`."""
     return RouteEnd(End.DEAD_END, put.qmgr, put.object_name, put.object_qmgr, reason)
 
 

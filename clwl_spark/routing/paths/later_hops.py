@@ -45,7 +45,6 @@ def with_later_hops(network: Network, requests: Sequence[Request]) -> list[Reque
 
 
 def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the routing requests that a put to a queue probably causes at the next hop."""
     # Resolve the names through one local alias or remote queue, which is the usual case.
     qmgr = request.qmgr
     object_qmgr = "" if request.object_qmgr == qmgr else request.object_qmgr
@@ -72,7 +71,6 @@ def _guess_queue_hops(network: Network, request: Request) -> Iterator[Request]:
 
 
 def _guess_topic_hops(network: Network, request: Request) -> Iterator[Request]:
-    """Yield the routing requests that a publication probably causes on hosts and subscribers."""
     if request.via == Via.CLUSTER:
         return
     topic = request.object_name

@@ -1,8 +1,4 @@
-"""The types of the path engine: puts, hops, channel obstacles, and the endings of messages.
-
-A `Put` is made on one queue manager. Its `Hop` lists the routes that it can take, as `Branch`es.
-An `Ending` says where some of the messages end up and why, and a `Fault` identifies that cause.
-"""
+"""The types of the path engine: puts, hops, channel obstacles, and the endings of messages."""
 
 import hashlib
 import re

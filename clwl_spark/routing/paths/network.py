@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import READ_BY_PATHS
 from clwl_spark.mq.syntax import unquote_value
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import CHLAUTH, DEFAULT_STATUS, STATUS_TIERS
 from clwl_spark.routing.paths.model import StatusOverrides
 from clwl_spark.rows import Row
@@ -141,15 +142,12 @@ class Network:
         manager name in the message.
         """
         linked = self.links.get((qmgr, xmitq))
-        if linked is not None:
-            names = [linked]
-        else:
-            # By convention, a transmission queue is named after its destination.
-            names = [name for name in (xmitq, meant_for) if name != qmgr]
+        # By convention, a transmission queue is named after its destination.
+        names = other_than((xmitq, meant_for), qmgr) if linked is None else [linked]
         for name in names:
             if name in self.defined:
                 return [name]
-            members = [member for member in self.snapshot.groups.named(name) if member != qmgr]
+            members = other_than(self.snapshot.groups.named(name), qmgr)
             if members:
                 return self._accepting_members(members, self.senders(qmgr, xmitq), meant_for)
         return []
@@ -164,7 +162,7 @@ class Network:
             if any(self.channel(member, sender[c.CHANNEL]) for sender in senders)
         ]
         candidates = with_receiver or members
-        running = [member for member in candidates if member not in self.down]
+        running = other_than(candidates, *self.down)
         return sorted(
             running or candidates,
             key=lambda member: (member != meant_for, not self.has_all_queues(member)),

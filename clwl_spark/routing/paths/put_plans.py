@@ -247,12 +247,10 @@ def _draft_variants(
 
 
 def _request_for_plan(put: PutPlan) -> Request:
-    """Extract the snapshot, queue manager and target from a put's computed routes."""
     return Request(*itemgetter(*REQUEST)(put.plan))
 
 
 def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
-    """Run the workload rules on resolved puts, and yield each with its candidates and routes."""
     evaluated = planner.finish(draft)
     plans = collect_rows(evaluated.plans).to_pylist()
     candidates = group_by(collect_rows(evaluated.candidates).to_pylist(), itemgetter(c.PLAN_ID))
@@ -273,7 +271,6 @@ candidate_order: Final = itemgetter(*CANDIDATE_ORDER)
 
 
 def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
-    """Return the routes that the workload rules leave for a put, with XMITQ and long-run share."""
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
     # The copies of a publication divide its messages among themselves.
@@ -302,10 +299,7 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
 
 @lru_cache(maxsize=1024)
 def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
-    """Return each route's long-run share of messages, cached because senders often share routes.
-
-    Each route is given as the fields of a `Route`.
-    """
+    # Each route is the fields of a `Route`. Senders often share routes, hence the cache.
     return list(long_run_shares([Route(*fields) for fields in routes], mruc))
 
 

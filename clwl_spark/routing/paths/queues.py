@@ -182,7 +182,6 @@ def _queue_full_ending(network: Network, qmgr: str, name: str, queue: Row) -> En
 
 
 def _enlarge_command(name: str, queue: Row, depth: int) -> str:
-    """Return the command that lets a queue hold twice `depth`, within MQ's largest MAXDEPTH."""
     maxdepth = min(2 * depth or 5000, 999_999_999)
     return commands.alter("QLOCAL", name, **disposition(queue), MAXDEPTH=maxdepth)
 
@@ -319,12 +318,10 @@ def channel_fallback(network: Network, qmgr: str, channel: str, length: int) -> 
 
 
 def _long_retry(network: Network, qmgr: str, channel: str) -> LongRetry | None:
-    """Explain it if a channel's MRRTY and MRTMR retry a failed put for an hour or more."""
     count = network.attribute(qmgr, "channel", channel, "MRRTY", default="10") or ""
     pause_ms = network.attribute(qmgr, "channel", channel, "MRTMR", default="1000") or ""
-    if not (count.isdecimal() and pause_ms.isdecimal()):
-        return None
-    if int(count) * int(pause_ms) < _LONG_RETRY_MS:
+    is_known = count.isdecimal() and pause_ms.isdecimal()
+    if not is_known or int(count) * int(pause_ms) < _LONG_RETRY_MS:
         return None
     settings = f"MRRTY({count}) MRTMR({pause_ms})"
     return LongRetry(channel, f"{_RETRIES} with {settings} before it dead-letters it")

@@ -98,7 +98,6 @@ def readers_at(
 
 
 def _base_queue(snapshot: Snapshot, qmgr: str, name: str) -> str:
-    """Return the target of a queue alias, or else the name itself."""
     queue = snapshot.queue(qmgr, name)
     if queue is None or queue[c.QTYPE] != QueueType.QALIAS or queue[c.TARGTYPE] == TargetType.TOPIC:
         return name

@@ -12,7 +12,14 @@ from typing import NamedTuple
 
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import STATUS_TIERS, ChannelType, PlanKind, QmType, Reason
+from clwl_spark.mq.vocabulary import (
+    STATUS_TIERS,
+    ChannelType,
+    PlanKind,
+    QmType,
+    Reason,
+    status_tier,
+)
 from clwl_spark.routing.paths.model import (
     Ending,
     Hop,
@@ -111,12 +118,11 @@ def _statuses_to_repositories(
 def _with_overrides(
     statuses: list[Row], qmgr: str, receivers: Iterable[Row], overrides: StatusOverrides
 ) -> list[Row]:
-    """Return a member's statuses of the channels to `receivers`, as an outage worsens them."""
     by_channel = {(status[c.CHANNEL], status[c.REMOTE_QMGR]): status for status in statuses}
     for dest, channel in {(receiver[c.QMGR], receiver[c.CHANNEL]) for receiver in receivers}:
         for override in overrides.get((dest, channel), ()):
             current = by_channel.get((channel, dest))
-            is_worse = current is None or STATUS_TIERS.get(current[c.STATUS], 1) < override.tier
+            is_worse = current is None or status_tier(current[c.STATUS]) < override.tier
             if override.on in ("", qmgr) and is_worse:
                 by_channel[channel, dest] = {
                     c.CHANNEL: channel,
@@ -127,7 +133,6 @@ def _with_overrides(
 
 
 def _is_temporary(status: Row) -> bool:
-    """Return whether a status names its partner SYSTEM.TEMP..., as MQ does before first contact."""
     return bool(status[c.REMOTE_QMGR].startswith(TEMPORARY_NAMES))
 
 
@@ -152,7 +157,6 @@ def _problem_from_statuses(
 def _problem_from_definitions(
     snapshot: Snapshot, qmgr: str, manual_senders: set[str], repository_channels: set[str]
 ) -> RepositoryProblem | None:
-    """Return why a member reaches no full repository, if its manual CLUSSDR is wrong or missing."""
     if not manual_senders:
         # Only a snapshot that holds manual CLUSSDRs at all can show that one is missing.
         if snapshot.lookup(CLUSTER_SENDERS, c.CHANNEL, repository_channels):

@@ -58,7 +58,6 @@ def _is_group_copy(queue: Row) -> bool:
 
 
 def _resolve_alike(network: Network, one: Row, other: Row) -> bool:
-    """Return whether two definitions lead to the same names, which exist for both or neither."""
 
     def target_exists(queue: Row, column: str) -> bool:
         return bool(network.queue(queue[c.QMGR], queue[column] or ""))
@@ -70,7 +69,6 @@ def _resolve_alike(network: Network, one: Row, other: Row) -> bool:
 
 
 def _failed_put_at_root(network: Network, put: PlannedPut, ending: Ending) -> Ending:
-    """Blame the definition that makes a put fail, which may be on another queue manager."""
     if ending.cause == FailedStep.TOPIC:
         hosts = disabled_topic_hosts(put, ending.object)
         return replace(ending, owner=min(hosts, default=put.qmgr))
@@ -118,7 +116,6 @@ def _remote_referrers(network: Network, ending: Ending) -> list[Row]:
 
 
 def _blame_definitions(ending: Ending, queues: Sequence[Row]) -> Ending:
-    """Blame equal definitions as one cause, on the first of their queue managers."""
     hosts = {queue[c.QMGR] for queue in queues}
     detail, fix = ending.detail_and_fix()
     if hosts != {ending.owner}:
@@ -128,7 +125,6 @@ def _blame_definitions(ending: Ending, queues: Sequence[Row]) -> Ending:
 
 
 def _unshared_host(network: Network, put: PlannedPut, ending: Ending) -> str:
-    """Return the cluster member that has the queue of a failed open but does not share it."""
     if ending.cause != FailedStep.OBJECT_NAME or put.named_qmgr:
         return ""
     exclusions = excluded_instances(put, ending.object)

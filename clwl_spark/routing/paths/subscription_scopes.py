@@ -71,7 +71,6 @@ def _uses_qmgr_scope(network: Network) -> bool:
 
 
 def _remote_matches(paths: Paths, origin: Arrival, qmgrs: set[str]) -> list[Subscription]:
-    """Return the subscriptions of other cluster members that match a topic, whatever the scope."""
     network = paths.network
     clusters = {topic[c.CLUSTER] for topic in topics_above(network, origin)} - {""}
     members = {
@@ -86,7 +85,6 @@ def _remote_matches(paths: Paths, origin: Arrival, qmgrs: set[str]) -> list[Subs
 def _find_exclusion(
     network: Network, origin: Arrival, subscription: Subscription
 ) -> ExcludedSubscription | None:
-    """Return the scope that keeps a publication from a subscription on another queue manager."""
     qmgr = subscription.qmgr
     definition = network.row(SUBSCRIPTIONS, qmgr, c.SUB_NAME, subscription.sub_name)
     if definition[c.SUB_SCOPE] == Reach.QMGR:
@@ -105,7 +103,6 @@ def _find_exclusion(
 
 
 def _topic_with_qmgr_scope(network: Network, arrival: Arrival, column: str) -> Row | None:
-    """Return the nearest topic object that sets a scope, if it sets it to QMGR."""
     for topic in topics_above(network, arrival):
         if topic[column] and topic[c.TOPICSTR]:
             return topic if topic[column] == Reach.QMGR else None

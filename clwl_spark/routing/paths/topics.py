@@ -37,7 +37,6 @@ def topics_above(network: Network, arrival: Arrival) -> list[Row]:
 
 
 def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
-    """Return an attribute's value on the nearest topic object that sets it."""
     return next((topic[column] for topic in topics if topic[column]), None)
 
 
@@ -106,7 +105,6 @@ def managed_queue_ending(
 def _model_rejection(
     network: Network, arrival: Arrival, subscription: Subscription, length: int
 ) -> Ending | None:
-    """Return why a managed durable subscription's queue, a copy of its model, refuses a message."""
     destination_class = network.attribute(arrival.qmgr, "sub", subscription.sub_name, "DESTCLAS")
     if subscription.dest:
         is_managed = subscription.dest.startswith("SYSTEM.MANAGED.DURABLE.")

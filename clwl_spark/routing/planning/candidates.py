@@ -16,6 +16,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import PlanKind, QueueType, UseQueue, Via
 from clwl_spark.routing.planning.names import is_qmgr_alias, join_remote_queues
 from clwl_spark.snapshots.views import (
@@ -124,7 +125,6 @@ def _as_instances(
     dest_object: str,
     choice: Column | None = None,
 ) -> DataFrame:
-    """Convert cluster queue or topic rows into the destinations that workload rules compare."""
     choice = F.lit(0) if choice is None else choice
     return rows.select(
         c.PLAN_ID,
@@ -160,7 +160,7 @@ def _null(type_: str) -> Column:
     return F.lit(None).cast(type_)
 
 
-_CANDIDATE_COLUMNS = [name for name in ROUTE_CANDIDATES.names if name != c.ELIMINATED_BY]
+_CANDIDATE_COLUMNS = other_than(ROUTE_CANDIDATES.names, c.ELIMINATED_BY)
 
 
 def build_candidates(instances: DataFrame, channels: DataFrame) -> DataFrame:

@@ -21,6 +21,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
 from clwl_spark.snapshots.table_source import column_tuples
@@ -226,7 +227,7 @@ def build_facts(  # noqa: PLR0913  (most are optional keywords)
     attributes_by_qmgr = _sender_rows(plans, used_channels, topology)
     steps_by_qmgr = {} if steps is None else _columns_by_qmgr(steps, PLAN_CHANGE_COLUMNS)
     routes_by_qmgr = _columns_by_qmgr(routes, ROUTE_COLUMNS)
-    origin_columns = [name for name in ORIGIN_COLUMNS if name in plans.column_names]
+    origin_columns = among(ORIGIN_COLUMNS, plans.column_names)
     plans_by_qmgr = _columns_by_qmgr(plans, [*PLAN_COLUMNS, *origin_columns])
 
     documents = {}
@@ -259,7 +260,6 @@ def _distinct_channels(*used: pa.Table) -> pa.Table:
 def _sender_rows(
     plans: pa.Table, used: pa.Table | None, topology: Mapping[str, _Table]
 ) -> dict[str, Rows]:
-    """Return each queue manager's CLWLMRUC and transmission queue settings, a row per snapshot."""
     senders = plans.group_by(_SENDER).aggregate([])
     tables = {name: _narrow_to_senders(table, senders) for name, table in topology.items()}
     qmgrs = _qmgr_rows(senders, tables["queue_managers"])
@@ -322,7 +322,6 @@ def _qmgr_rows(senders: pa.Table, table: _Table) -> dict[tuple[str, str], dict[s
 
 
 def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Select a sender's CLWLMRUC and DEFCLXQ, with MQ's defaults in place of nulls (P1)."""
     defaults = TOPOLOGY_DEFAULTS["queue_managers"]
     return {name: defaults[name] if row.get(name) is None else row[name] for name in _ATTRIBUTES}
 
@@ -414,10 +413,8 @@ def _current_xmitqs(
 ) -> dict[tuple[str, ...], Columns]:
     """Find the transmission queue that each CLUSSDR uses now, unless it is the default one.
 
-    Args:
-        used: the result of `_distinct_channels`; None = all channels.
-        table: channel_status.
-        with_own_xmitqs: queue managers that may give a channel another queue than SCTQ.
+    With `used` None, all channels count. `with_own_xmitqs` are the queue managers that may give a
+    channel another queue than SCTQ.
     """
     # Few of the thousands of queue managers host a requested queue, so filter before the join.
     partners = None if used is None else pc.unique(used[c.REMOTE_QMGR]).to_pylist()
@@ -449,7 +446,6 @@ def _current_xmitqs(
 
 
 def _semi_join(table: ds.Dataset, keys: pa.Table) -> ds.Dataset:
-    """Keep the rows that match one of the keys in all of its columns."""
     return table.join(ds.dataset(keys), keys=keys.column_names, join_type="left semi")
 
 

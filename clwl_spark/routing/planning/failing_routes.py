@@ -13,6 +13,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.transmit import current_xmitq
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Reason, StreamQuality, Usage
 from clwl_spark.routing.planning.facts import add_sender_attributes, transmission_queues
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
@@ -123,7 +124,7 @@ def with_failed_copies(
 
 
 def _with_failures(candidates: DataFrame, failing: DataFrame) -> DataFrame:
-    key = [name for name in failing.columns if name in candidates.columns]
+    key = among(failing.columns, candidates.columns)
     marks = {
         c.PUT_REASON: F.coalesce("fails", c.PUT_REASON),
         c.FAILED_OBJECT: F.coalesce("cause", c.FAILED_OBJECT),

@@ -112,7 +112,6 @@ def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult
 def _with_topic_aliases(
     puts: LookupResult, queues: DataFrame, context: LookupContext
 ) -> LookupResult:
-    """Treat puts to topic aliases as publications; they fail with 2082 if there is no topic."""
     is_alias = F.col(c.KIND) == PlanKind.TOPIC.value
     requests = context.materialize(
         aliased_publications(queues.where(is_alias), context.senders, context.topology)

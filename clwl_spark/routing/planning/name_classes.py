@@ -204,7 +204,6 @@ class TopicClasses:
                     yield "/".join(longer)
 
     def _child(self, children: dict[str, int], level: str) -> int:
-        """Return the child for a level, adding a node to the tree if there is none."""
         if level not in children:
             children[level] = len(self._by_name)
             self._by_name.append({})
@@ -212,7 +211,6 @@ class TopicClasses:
         return children[level]
 
     def _wildcard_children(self, nodes: Iterable[int], wildcard: str) -> set[int]:
-        """Return the children that some nodes have for `+` or for `#`."""
         by_wildcard = self._by_wildcard
         return {by_wildcard[node][wildcard] for node in nodes if wildcard in by_wildcard[node]}
 
@@ -328,7 +326,6 @@ class NameClasses:
         return name.upper() in self.listed or name.startswith(SYSTEM)
 
     def _queue_class(self, name: str) -> str:
-        """Return a queue name's placeholder, unless a definition or a profile tells them apart."""
         if self._is_listed(name):
             return name
         placeholder = self.unknown_as(name)
@@ -346,7 +343,6 @@ class NameClasses:
         ]
 
     def _topic_class(self, topic: str) -> str:
-        """Return a topic string's placeholder, unless a WSCHEMA(CHAR) pattern tells them apart."""
         placeholder = self.topics.of(topic)
         schema = WildcardSchema.CHAR.value
         for pattern in self.char_patterns:

@@ -19,6 +19,7 @@ from clwl_spark.mq.algorithm.resolution import (
     QueueDefinition,
     resolve_name,
 )
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import (
     QSG_TRANSMIT_QUEUE,
     QueueType,
@@ -174,7 +175,7 @@ def local_queue_definitions(senders: DataFrame, topology: TopologyFrames) -> Dat
     rows = local_rows(senders, topology.queues, (c.QUEUE, c.CLUSTER)).join(
         senders.select(*VIEW_KEY, CLUSTERS), list(VIEW_KEY)
     )
-    attributes = [name for name in (*DEFINITION, c.CLCHNAME) if name != "shared"]
+    attributes = other_than((*DEFINITION, c.CLCHNAME), "shared")
     if is_known_unique(topology.queues, (c.SNAPSHOT_ID, c.QMGR, c.QUEUE)):
         # No queue is in several clusters, so there is nothing to group.
         shared = in_clusters(c.CLUSTER).alias("shared")
@@ -226,7 +227,6 @@ def visible_qmgrs(
 def _remote_queues(
     senders: DataFrame, topology: TopologyFrames, names: DataFrame | None
 ) -> DataFrame:
-    """Return other queue managers' queues in each sender's clusters; all, or among `names`."""
     view_columns = present_view_columns(senders, QUEUE_VIEW_COLUMNS)
     viewers = senders.select(*VIEW_KEY, CLUSTERS, *view_columns)
     join_columns: tuple[str, ...] = ()
@@ -259,10 +259,7 @@ def is_qmgr_alias() -> Column:
 
 
 def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataFrame) -> DataFrame:
-    """List by queue manager the names that resolving its puts may need to look up.
-
-    These are the opened names, and the targets and XMITQs of its queue definitions.
-    """
+    """List by queue manager the opened names, and the targets and XMITQs of its definitions."""
 
     def names_in(rows: DataFrame, *columns: str | Column) -> DataFrame:
         return rows.select(*VIEW_KEY, F.explode(F.array(*columns)).alias(NAME))
@@ -277,7 +274,6 @@ def _reachable_names(requests: DataFrame, definitions: DataFrame, senders: DataF
 def _resolve_batches(
     prefixes: Sequence[str], batches: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Run MQ's name resolution in `mapInArrow`: a row per queue manager in, per opened name out."""
     for batch in batches:
         rows = [row for sender in batch.to_pylist() for row in _resolve_sender(sender, prefixes)]
         yield pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_ARROW_SCHEMA)))

@@ -19,6 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, rules_after_put_enabled
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Algorithm, FailedStep, ObjectType, PlanKind, Reason, Via
 from clwl_spark.routing.planning.failing_routes import (
     fail_on_disabled_xmitqs,
@@ -75,7 +76,7 @@ def patch_candidates(candidates: DataFrame, variants: DataFrame, *edits: DataFra
     rows = copy_for_variants(candidates.drop(c.ELIMINATED_BY), variants)
     for edit in edits:
         new_columns = [name for name in edit.columns if name.startswith(NEW)]
-        key = [name for name in edit.columns if name not in new_columns]
+        key = other_than(edit.columns, *new_columns)
         new_values = {name.removeprefix(NEW): F.col(name) for name in new_columns}
         if c.STATUS in new_values:
             status = new_values[c.STATUS]
@@ -163,7 +164,6 @@ class Planner:
         return draft
 
     def _with_required_copies(self, draft: DraftPlans) -> DraftPlans:
-        """Plan the copies that STRMQOS(MUSTDUP) requires, and fail the puts whose copy fails."""
         materialize = self.materialize
         streams = materialize(plans_with_required_copy(draft.plans, draft.senders, self.topology))
         if streams.isEmpty():
@@ -199,7 +199,6 @@ class Planner:
         )
 
     def _look_up(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
-        """Resolve requests and list their candidates, ignoring copies to streaming queues."""
         context = self._context_for(requests)
         puts = requests.withColumnRenamed(c.QMGR, VIEWER)
         present_types = [object_type for object_type in LOOKUPS if object_type in object_types]
@@ -222,7 +221,6 @@ class Planner:
         return DraftPlans(plans, candidates, context.senders, self.topology)
 
     def _context_for(self, requests: DataFrame) -> LookupContext:
-        """Describe the senders of some requests, and gather the settings for looking them up."""
         semantics = self.rule_set.semantics
         keys = select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
         senders = describe_viewers(keys, self.topology)
@@ -237,7 +235,6 @@ class Planner:
 
 
 def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorithm) -> DataFrame:
-    """Add each plan's MQ reason code after the workload rules, and its number of copies."""
     plans = resolved.join(_summarize_choices(candidates, algorithm), c.PLAN_ID, "left")
     plans = plans.fillna({"choices": 1})
 
@@ -254,7 +251,7 @@ def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorit
     failed_object = F.coalesce(disabled_xmitq, "failed_streamq", named_qmgr, c.RESOLVED_OBJECT)
     failure = {c.REASON: reason, c.FAILED_STEP: failed_step, c.FAILED_OBJECT: failed_object}
 
-    columns = [name for name in ROUTE_PLANS.names if name != c.RESET_EPOCH]
+    columns = other_than(ROUTE_PLANS.names, c.RESET_EPOCH)
     return set_where(plans, choice_fails, failure).select(*columns)
 
 

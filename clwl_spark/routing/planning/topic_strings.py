@@ -86,7 +86,6 @@ def _compile_char_pattern(pattern: str) -> re.Pattern[str]:
 
 
 def _levels_match(pattern: list[str], levels: list[str]) -> bool:
-    """Return whether a WSCHEMA(TOPIC) pattern matches a topic string, both split into levels."""
     # The numbers of levels that the pattern so far can have matched.
     depths = {0}
     for part in pattern:
@@ -104,7 +103,6 @@ def _levels_match(pattern: list[str], levels: list[str]) -> bool:
 
 
 def _filter_matching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Keep the rows whose subscription matches the topic string; runs in `mapInPandas`."""
     for frame in frames:
         names = (PATTERN, c.WSCHEMA, c.OBJECT_NAME, BLOCKED_LEVELS)
         columns = [frame[name] for name in names if name in frame]
@@ -217,7 +215,6 @@ def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
 
 
 def _filter_reaching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Keep the rows whose subscription can match the topic or one below; for `mapInPandas`."""
     for frame in frames:
         rows = zip(frame[PATTERN], frame[c.WSCHEMA], frame[c.TOPICSTR], strict=True)
         yield frame[[reaches_below(*row) for row in rows]]

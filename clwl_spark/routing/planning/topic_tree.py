@@ -9,6 +9,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Reach, SubType, WildcardOperation
 from clwl_spark.routing.planning.topic_strings import (
     BLOCKED_LEVELS,
@@ -52,7 +53,7 @@ def join_visible_topics(
     viewers = rows.join(sender_clusters, list(VIEW_KEY))
     others = remote_rows(viewers, topology.topics, TOPICS_SEEN_BY, (c.CLUSTER, by))
     local = rows.join(local_rows(senders, topology.topics, (c.TOPIC, c.CLUSTER)), [*VIEW_KEY, by])
-    columns = [name for name in local.columns if name != c.OBSERVER]
+    columns = other_than(local.columns, c.OBSERVER)
     return others.select(*columns, F.lit(1).alias(IS_OTHERS)).unionByName(
         local.select(*columns, F.lit(0).alias(IS_OTHERS))
     )

@@ -282,7 +282,6 @@ def _copy_receivers(
     topology: TopologyFrames,
     materialize: Materialize,
 ) -> DataFrame:
-    """List the queue managers that get a copy of each publication, in each cluster of its topic."""
     columns = (c.PLAN_ID, *VIEW_KEY, c.OBJECT_NAME, CAME_FROM, c.TOPIC, "forced")
     topic_clusters = matched.select(*columns, c.CLUSTER).distinct()
     # A publication makes no first open, so it reaches only the members already known (P37).

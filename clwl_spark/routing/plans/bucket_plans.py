@@ -395,7 +395,6 @@ def read_facts(
 def _concat_column_lists(
     documents: Sequence[Mapping[str, Sequence[Any]]], schema: pa.Schema
 ) -> pa.Table:
-    """Build one table from documents that have a list per column; a missing one is null."""
     arrays = []
     for field in schema:
         name = field.name
@@ -412,14 +411,12 @@ def _offsets(counts: Sequence[int] | NDArray[np.integer[Any]], first: int = 0) -
 
 
 def _group_numbers(offsets: NDArray[np.int64]) -> NDArray[np.int64]:
-    """Return the number of each item's group, given the groups' `_offsets`."""
     return np.repeat(np.arange(len(offsets) - 1), np.diff(offsets))
 
 
 def _sort_routes(
     candidates: pa.Table, index: Mapping[int, int], first_choice: NDArray[np.int64]
 ) -> pa.Table:
-    """Add each candidate's _CHOICE, its choice's number in the bucket, and sort in route order."""
     plan_ids = candidates[c.PLAN_ID].to_pylist()
     plan = np.array([index[plan_id] for plan_id in plan_ids], dtype=np.int64)
     choice = first_choice[plan] + candidates[c.CHOICE].to_numpy()
@@ -464,11 +461,7 @@ def _settle_choices(
 def _find_local_choices(
     plans: pa.Table, candidates: pa.Table, first_choice: NDArray[np.int64]
 ) -> tuple[pa.Array, NDArray[np.bool_]]:
-    """Find the choices whose routes are all local, so that no workload balancing happens (R2).
-
-    Returns:
-        For each choice, the local object that takes the message or null, and whether it is one.
-    """
+    """Return each choice's local object or null, and whether its routes are all local (R2)."""
     choice_count = int(first_choice[-1])
     choice = candidates[_CHOICE].to_numpy()
     is_local = np.array(candidates[c.IS_LOCAL], np.bool_)
@@ -496,7 +489,6 @@ def _find_local_choices(
 def _local_instances(
     plans: pa.Table, candidates: pa.Table, first_choice: NDArray[np.int64], takes: pa.Array
 ) -> dict[int, Route]:
-    """Return the route of each plan in which an open binds to the local instance (SEMANTICS 6)."""
     binds_locally = np.array(takes.is_valid(), np.bool_)[first_choice[:-1]]
     binds_locally &= plans[c.KIND].to_numpy() == PlanKind.QUEUE.value
     binds_locally &= plans[c.VIA].to_numpy() != Via.CLUSTER.value
@@ -535,7 +527,6 @@ def _failing_routes(
 
 
 def _is_publication(plans: pa.Table) -> NDArray[np.bool_]:
-    """Flag the plans that open a topic, or an alias that resolves to one."""
     opens_topic = pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value)
     resolves_to_topic = pc.equal(plans[c.KIND], PlanKind.TOPIC.value)
     return np.array(pc.or_(opens_topic, resolves_to_topic), np.bool_)
@@ -553,7 +544,6 @@ def _min_by_choice(
 
 
 def _number_channels(sender: NDArray[np.int64], routes: pa.Table) -> NDArray[np.int64]:
-    """Number each route's (sender, dest_qmgr, channel), in order of first appearance."""
     numbers = sender.astype(np.int64)
     # Add one column at a time: pack the number so far with the column's code, and renumber.
     for name in (c.DEST_QMGR, c.CHANNEL):

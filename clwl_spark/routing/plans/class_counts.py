@@ -89,7 +89,6 @@ def merged_by_class(
 
 
 def _target(put: Put) -> Request:
-    """Return what a put opens, as a request without a snapshot or a sender."""
     return Request("", "", put.object_type, put.object_name, put.object_qmgr, via="", scope="")
 
 

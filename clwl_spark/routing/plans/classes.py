@@ -22,6 +22,7 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StringType, StructField, StructType
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
 from clwl_spark.routing.paths.model import ANY_QUEUE
@@ -233,13 +234,12 @@ def _columns_of(rows: pa.Table) -> dict[str, Any]:
 
 
 def _merge_equal_puts(rows: pa.Table) -> pa.Table:
-    """Merge the rows that differ only in their `_AGGREGATES`."""
     columns = rows.column_names
     if LONGEST in columns:  # Each name of a class has a range of its own.
         _, magnitude = np.frexp(rows[LONGEST].to_numpy() + 1.0)
         rows = rows.append_column(_MAGNITUDE, pa.array(magnitude))
     aggregates = only_keys(_AGGREGATES, columns)
-    keys = [name for name in rows.column_names if name not in aggregates]
+    keys = other_than(rows.column_names, *aggregates)
     merged = rows.group_by(keys, use_threads=False).aggregate(list(aggregates.items()))
     return merged.rename_columns([*keys, *aggregates]).select(columns)
 
@@ -293,7 +293,6 @@ class ClassMap:
     def _class_ids(
         self, own_ids: NDArray[np.int64], requested: pa.Table, example_row: NDArray[np.int64]
     ) -> pa.Array:
-        """Return the CLASS_ID for each distinct plan ID, given a row of `requested` for each."""
         class_ids = own_ids.copy()
         is_null = np.zeros(len(own_ids), np.bool_)
         plan_of_class: dict[Request, int | None] = {}
@@ -322,9 +321,9 @@ class ClassMap:
         # The plans of OTHER_SENDER are adapted to the real sender later, and then have these IDs.
         is_other_sender = self.is_ahead and common.qmgr not in self.classes.qmgrs
         for option in options:
-            if self._is_planned(option):
-                return spark_hash(option)
-            if is_other_sender and self._is_planned(with_sender(option, OTHER_SENDER)):
+            if self._is_planned(option) or (
+                is_other_sender and self._is_planned(with_sender(option, OTHER_SENDER))
+            ):
                 return spark_hash(option)
         return None
 

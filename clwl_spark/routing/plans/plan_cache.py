@@ -117,7 +117,6 @@ def gather_facts(source: TableSource, scope: PlanScope) -> PlanFacts:
 def _read_plans_and_steps(
     source: TableSource, scope: PlanScope
 ) -> tuple[pa.Table, list[PlanChange]]:
-    """Read a scope's plans, with those that replace them along a timeline and the steps to them."""
 
     def read_plans(key: str, values: Collection[Any]) -> pa.Table:
         return source.in_memory(ROUTE_PLANS.name, key, list(values), names=_PLAN_COLUMNS)
@@ -153,7 +152,6 @@ def _read_plans_and_steps(
 
 
 def _find_steps(source: TableSource, scope: PlanScope, plans: pa.Table) -> list[PlanChange]:
-    """List the times at which a change of channel status replaces one of these plans."""
     if scope.timelines is None or not scope.timelines.by_head:
         return []
     requests = {
@@ -293,7 +291,6 @@ class InMemoryPlans:
     def _channel_availability(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
     ) -> Availability:
-        """Return which channels are available to at least these senders. The result is cached."""
         new_senders = [sender for sender in senders if sender not in self._available]
         if new_senders:
             hashes = self._read_available_channels(new_senders, refs)
@@ -320,5 +317,4 @@ class InMemoryPlans:
 
 
 def _interpret_if_few(spark: SparkSession, requests: int) -> AbstractContextManager[None]:
-    """Return a context that turns off Spark's code generation if there are few puts to plan."""
     return interpreting(spark) if requests <= INTERPRETED_REQUESTS else nullcontext()

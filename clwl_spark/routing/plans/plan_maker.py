@@ -17,6 +17,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.planning.plan_ids import REQUESTS, spark_hash
@@ -36,6 +37,7 @@ from clwl_spark.routing.plans.plan_timelines import (
     Recovery,
     candidate_channels,
 )
+from clwl_spark.rows import pick
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.history_resets import (
     SnapshotDifferences,
@@ -95,7 +97,7 @@ def is_same_content(topology: TopologyFrames, one: str, other: str) -> bool:
     unpaired_rows = []
     for table in fields(topology):
         frame = getattr(topology, table.name)
-        content = [name for name in frame.columns if name != c.SNAPSHOT_ID]
+        content = other_than(frame.columns, c.SNAPSHOT_ID)
         both = where(frame, lambda col: col(c.SNAPSHOT_ID).isin(pair))
         rows = rows_at_hand(both)
         if rows is None:
@@ -186,7 +188,7 @@ class PlanMaker:
         new_ids = [plan_id for plan_id in requests if plan_id not in self._planned]
         for start in range(0, len(new_ids), _PLANNED_AT_ONCE):
             part = new_ids[start : start + _PLANNED_AT_ONCE]
-            self.make({plan_id: requests[plan_id] for plan_id in part})
+            self.make(pick(requests, part))
         self._planned.update(new_ids)
 
     def _unplanned(self, requests: Mapping[int, Request]) -> dict[int, Request]:
@@ -221,10 +223,9 @@ class PlanMaker:
         old_plans = self._source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, list(new_id_by_old))
         if sorted(old_plans[c.PLAN_ID].to_pylist()) != sorted(new_id_by_old):
             return False
-        if not self._have_same_content(snapshot_id, previous_id):
-            return False
         prefixes = self._rule_set.semantics.dynamic_prefixes
-        if not has_current_plans(self._source, previous_id, prefixes):
+        is_same = self._have_same_content(snapshot_id, previous_id)
+        if not (is_same and has_current_plans(self._source, previous_id, prefixes)):
             return False
         source = self._source
         candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(new_id_by_old))
@@ -254,7 +255,6 @@ class PlanMaker:
         return frame_from_rows(self._source.spark, rows, REQUESTS)
 
     def _make_variants(self, requests: Mapping[int, Request]) -> None:
-        """Create and store the plans that replace these requests' when channel statuses change."""
         channels = candidate_channels(self._source, requests)
         steps = {step.to: step for step in self.timelines.steps(requests, channels)}
         variants = {step.to: step.request for step in steps.values() if step.to not in requests}
@@ -274,7 +274,6 @@ class PlanMaker:
         self._write(plans, new.values(), materialize)
 
     def _make_base_plans(self, new: Mapping[int, Request]) -> None:
-        """Create and store plans from scratch, each in its request's own snapshot."""
         if not new:
             return
         topology = self.topology(sorted({request.snapshot_id for request in new.values()}))
@@ -288,7 +287,6 @@ class PlanMaker:
             self._write(plans, new.values(), materialize)
 
     def _write(self, planned: Plans, requests: Iterable[Request], materialize: Materialize) -> None:
-        """Store `route_candidates`, then `route_plans`; raise if a snapshot changed meanwhile."""
         self._source.add_rows(ROUTE_CANDIDATES.name, planned.candidates)
         self._store(ROUTE_PLANS.name, materialize(self._with_epochs(planned.plans, requests)))
 
@@ -326,7 +324,6 @@ class PlanMaker:
             self._record_recoveries(head, missing)
 
     def _record_topology_resets(self, newest_reached: Mapping[str, int]) -> None:
-        """Store the missing resets of the heads up to each sender's newest snapshot index."""
         head_indexes = [self._snapshot_indexes[head] for head, _ in self._head_pairs]
         pairs_reached = {
             sender: bisect_right(head_indexes, index) for sender, index in newest_reached.items()
@@ -374,7 +371,6 @@ class PlanMaker:
         self._store(SNAPSHOT_RESETS.name, self._source.arrow_rows(SNAPSHOT_RESETS.name, resets))
 
     def _with_epochs(self, plans: DataFrame, requests: Iterable[Request]) -> DataFrame:
-        """Add `reset_epoch` to plans: how often their sender's history has been reset."""
         counts = self._count_resets(requests)
         rows = [(*key, count) for key, count in counts.items()]
         if not rows:
@@ -383,7 +379,6 @@ class PlanMaker:
         return plans.join(epochs, [c.QMGR, c.SNAPSHOT_ID], "left").fillna({c.RESET_EPOCH: 0})
 
     def _count_resets(self, requests: Iterable[Request]) -> dict[tuple[str, str], int]:
-        """Count balancing history resets up to each (qmgr, snapshot_id), for senders with any."""
         index_of = self._snapshot_indexes
         reset_indexes = {
             qmgr: sorted(index_of[snapshot_id] for snapshot_id in snapshot_ids)
@@ -399,7 +394,6 @@ class PlanMaker:
     def _differences(
         self, pairs: Collection[tuple[str, ...]], materialize: Materialize
     ) -> SnapshotDifferences:
-        """Return the rows in which pairs of consecutive snapshots differ; cached for the run."""
         key = frozenset(pairs)
         if key not in self._differences_cache:
             topology = self.topology(sorted({snapshot_id for pair in key for snapshot_id in pair}))
@@ -409,7 +403,6 @@ class PlanMaker:
 
     @cached_property
     def _snapshot_pairs(self) -> list[tuple[str, str]]:
-        """Each snapshot, paired with the one before it."""
         return consecutive_pairs([ref.snapshot_id for ref in self._refs])
 
     @cached_property

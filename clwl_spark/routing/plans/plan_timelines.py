@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 import pyarrow.compute as pc
 
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, ChannelType
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, ChannelType, status_tier
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import SnapshotRef
@@ -37,7 +37,6 @@ _SeenChannel = tuple[str, RemoteChannel]
 """A cluster channel, after the queue manager that reports its status."""
 
 _STATUS_COLUMNS: Final = (c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.CHLTYPE, c.REMOTE_QMGR, c.STATUS)
-_WORST_TIER: Final = max(STATUS_TIERS.values())
 
 
 class PlanChange(NamedTuple):
@@ -234,13 +233,8 @@ def candidate_channels(
     return channels
 
 
-def _status_tier(status: str) -> int:
-    """Return the tier of a channel status; 1 is the best (SEMANTICS 3)."""
-    return STATUS_TIERS.get(status, _WORST_TIER)
-
-
 def _is_available(status: str) -> bool:
-    return _status_tier(status) == AVAILABLE_TIER
+    return status_tier(status) == AVAILABLE_TIER
 
 
 class _ChannelInstances:
@@ -263,7 +257,7 @@ class _ChannelInstances:
     def best_status(self, channel: _SeenChannel) -> str:
         """Return the best status among a channel's instances; ties are broken alphabetically."""
         statuses = sorted(self._statuses[channel].values())
-        return min(statuses, key=_status_tier, default=DEFAULT_STATUS)
+        return min(statuses, key=status_tier, default=DEFAULT_STATUS)
 
 
 def _seen_channels(rows: Iterable[_StatusRow]) -> set[_SeenChannel]:

@@ -96,7 +96,6 @@ class SnapshotPaths:
         return paths
 
     def _close_oldest(self, *, is_head: bool) -> None:
-        """Close the least recently used head, or patch, if too many of that kind are open."""
         # A patch holds little more than its statuses, so many more of them stay open.
         limit = self._max_open if is_head else self._max_open**2
         same_kind = [name for name in self._opened if self._is_head(name) == is_head]
@@ -144,7 +143,6 @@ class SnapshotPaths:
         return self._stand_ins.setdefault((head, subjects, differences), name)
 
     def _compare_with(self, head: str) -> None:
-        """Note the statuses in which each patch differs from its head."""
         head_states = self._states_in_head(head)
         differing: dict[Subject, dict[Hashable, Hashable]] = defaultdict(dict)
         frozen: dict[Subject, frozenset[Any]] = {}
@@ -165,7 +163,6 @@ class SnapshotPaths:
             self._differences[patch] = {subject: rows for subject, rows in frozen.items() if rows}
 
     def _states_in_head(self, head: str) -> dict[tuple[str, ...], Hashable]:
-        """Return a head's channel states by `StatusChange.key`, where patches may change them."""
         snapshot = self(head).network.snapshot
         patches = self.changes(head)
         qmgrs = {change.row[c.QMGR] for changes in patches.values() for change in changes}
@@ -184,7 +181,6 @@ class SnapshotPaths:
         return replace(paths, shortcut=partial(self._plans_of_head, name), head=head_paths)
 
     def _plans_of_head(self, name: str, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the plans that a patch's channel statuses leave as they are in its head."""
         head = self.heads[name]
 
         def is_unchanged(request: Request, plan: PutPlan) -> bool:
@@ -217,7 +213,6 @@ class SnapshotPaths:
         return replace(head_network, snapshot=snapshot)
 
     def _changes_up_to(self, name: str) -> list[StatusChange]:
-        """Return the latest change of each status row between a patch's head and the patch."""
         latest: dict[Hashable, StatusChange] = {}
         for patch, changes in self.changes(self.heads[name]).items():
             latest |= {change.key: change for change in changes}
@@ -227,7 +222,6 @@ class SnapshotPaths:
 
 
 def _channel_state(row: Row) -> Hashable:
-    """Return the parts of a status row that can change a message's path."""
     return row.get(c.STATUS), row.get(c.BACKLOG) or 0, row.get(c.INDOUBT) == "YES"
 
 

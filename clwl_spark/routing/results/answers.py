@@ -222,7 +222,6 @@ class AnswerCodes:
         return queues.take(pa.array(row)).dictionary_encode()
 
     def _look_up_xmitqs(self, plan: NDArray[np.int64], route: NDArray[np.int64]) -> list[str]:
-        """Return the transmission queue of each remote route, in the snapshot of its plan."""
         plans = self._plans
         channels = plans.routes[c.CHANNEL].take(pa.array(route)).to_pylist()
         dest_qmgrs = plans.routes[c.DEST_QMGR].take(pa.array(route)).to_pylist()
@@ -236,7 +235,6 @@ class AnswerCodes:
 
     @cached_property
     def _requests(self) -> pa.Table:
-        """An Arrow table of each distinct put's queue manager, target, snapshot and ID."""
         plans = self._plans.plans
         qmgrs = pa.array(self._plans.qmgrs, pa.string()).take(pa.array(self._plans.sender))
         rows = plans.append_column(c.QMGR, qmgrs).select(_REQUEST_COLUMNS)
@@ -244,13 +242,11 @@ class AnswerCodes:
 
     @cached_property
     def _destinations(self) -> pa.Table:
-        """An Arrow table of all destinations that puts can have: cluster routes, then the rest."""
         return dictionary_encode(
             pa.concat_tables([self._route_destinations(), self._destinations_without_route()])
         )
 
     def _route_destinations(self) -> pa.Table:
-        """Build each route's destination columns. A local one has no channel or cluster (P24)."""
         routes = self._plans.routes
         none = pa.nulls(routes.num_rows, pa.string())
         is_local = routes[c.IS_LOCAL]
@@ -306,10 +302,7 @@ class AnswerCodes:
 def _dest_objects(
     destinations: pa.Table, requests: pa.Table, is_bound: NDArray[np.bool_]
 ) -> pa.ChunkedArray:
-    """Return the destination objects, with the put's name for a bound route's placeholder.
-
-    A bound route may be that of a class of names, from another snapshot's plan.
-    """
+    """Put the name for a placeholder: a bound route may be that of another snapshot's class."""
     planned = destinations[c.DEST_OBJECT]
     if not is_bound.any():
         return planned
@@ -405,7 +398,6 @@ def decode_dictionaries(answers: pa.Table) -> pa.Table:
 
 
 def _serialize_answers(table: pa.Table, row: NDArray[np.int32]) -> CodedAnswers:
-    """Serialize a table of puts and destinations as Arrow IPC, with its reason codes and `row`."""
     return CodedAnswers(row, table[c.REASON].to_numpy(), to_ipc(table))
 
 

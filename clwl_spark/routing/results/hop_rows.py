@@ -168,11 +168,9 @@ class WalkedBlock:
         return WalkedPaths(codes, path, pa.table(messages))
 
     def _per_step(self, name: str) -> NDArray[Any]:
-        """Repeat a column of the messages for each of their steps."""
         return np.repeat(self._messages[name].to_numpy(), self._messages[STEPS].to_numpy())
 
     def _message_columns(self, row: NDArray[np.int32]) -> dict[str, pa.ChunkedArray]:
-        """Return the columns that identify a message, for some rows of the block."""
         return {
             c.PUT_SEQ: self._keys[c.PUT_SEQ].take(row),
             c.MESSAGE_ID: self._payload[c.MESSAGE_ID].take(row),
@@ -206,7 +204,6 @@ def _hop_columns(
 
 
 def _one_row_each(codes: NDArray[Any], row: NDArray[np.int32]) -> NDArray[np.int32]:
-    """Return, for each code from 0 up, one of the rows that have it."""
     rows = np.empty(int(codes.max()) + 1, np.int32)
     rows[codes] = row
     return rows

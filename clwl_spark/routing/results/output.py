@@ -1,7 +1,4 @@
-"""Pack a bucket's results into blocks, and unpack those into outcomes, rejects and state.
-
-The unpacking functions run in `mapInArrow`.
-"""
+"""Pack a bucket's results into blocks, and unpack those into outcomes, rejects and state."""
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
@@ -190,7 +187,6 @@ class OutcomeCollector:
         )
 
     def _as_table(self, outcomes: Outcomes, answer_row: NDArray[np.int32]) -> pa.Table:
-        """Return the columns of outcomes that the engine wants back."""
         columns = (outcomes.put_seq, outcomes.put_time, outcomes.row, answer_row, outcomes.is_late)
         table = pa.Table.from_arrays(list(map(pa.array, columns)), schema=_OUTCOME_SCHEMA)
         table = table.select(self._form.wanted_columns or table.column_names)
@@ -291,7 +287,6 @@ def results_schema(passed: Sequence[StructField], *, has_hops: bool = False) -> 
 
 
 def _result_columns(*, has_hops: bool) -> tuple[pa.Schema, pa.Schema]:
-    """Return the columns of outcomes or hops that an answer has, and those of each message."""
     if has_hops:
         table, answer_names, message_names = HOPS, HOP_ANSWERS, PER_HOP
     else:
@@ -351,7 +346,6 @@ def check_none_stranded(held: int) -> None:
 
 
 def _grouped_rows(coded: CodedRows, errors: pa.Array | None = None) -> list[pa.RecordBatch]:
-    """Return a row of `results_schema` per answer, with a list column of its messages."""
     answer_count = coded.answers.num_rows
     # NumPy sorts 16-bit numbers by radix, which is several times faster.
     sort_keys = coded.codes.astype(np.uint16) if answer_count <= 1 << 16 else coded.codes
@@ -368,7 +362,6 @@ def _grouped_rows(coded: CodedRows, errors: pa.Array | None = None) -> list[pa.R
 def _unpack_reject_block(
     payload: pa.Table, passed: Sequence[str], *, has_hops: bool
 ) -> list[pa.RecordBatch]:
-    """Convert rejected messages from JSON to rows in the schema of routed ones, with an `error`."""
     documents = [json.loads(text) for text in payload[REJECT].to_pylist()]
     if has_hops:  # A rejected message has one hop, on its sender.
         for document in documents:
@@ -421,7 +414,6 @@ def parse_statistics(text: str) -> dict[str, Any]:
 
 
 def _read_outcome_block(streams: _BlockStreams, passed: Sequence[str]) -> CodedRows:
-    """Parse a KIND_OUTCOMES block, and give each outcome its message's ID and `passed` columns."""
     outcomes = from_ipc(streams.data)
     answers = from_ipc(streams.answers)
     payload = from_ipc(streams.payload)
@@ -444,10 +436,7 @@ def _read_outcome_block(streams: _BlockStreams, passed: Sequence[str]) -> CodedR
 def _split_answers_by_snapshot(
     answers: pa.Table, answer_row: NDArray[np.integer], snapshots: pa.DictionaryArray
 ) -> tuple[pa.Table, NDArray[np.integer]]:
-    """Repeat each answer for every snapshot in which its messages were put.
-
-    `answer_row` and `snapshots` have an item per outcome. Also return each outcome's new row.
-    """
+    """Repeat each answer for every snapshot of its messages. Also return each outcome's new row."""
     snapshot_count = len(snapshots.dictionary)
     pairs = answer_row.astype(np.int64) * snapshot_count + snapshots.indices.to_numpy()
     new_row, distinct_pairs = pd.factorize(pairs)

@@ -223,7 +223,6 @@ def pack_blocks(
 
 
 def _reject_unplanned(messages: pa.Table) -> pa.Table:
-    """Set the REJECT of the messages for which a `ClassMap` found no plan."""
     if CLASS_ID not in messages.column_names or not messages[CLASS_ID].null_count:
         return messages
 
@@ -382,7 +381,6 @@ def message_blocks(
 
 
 def _by_code(messages: pa.Table, codes: NDArray[np.int32]) -> Iterator[tuple[int, pa.Table]]:
-    """Yield each code with the messages that have it, in order of put_seq."""
     put_seq = messages[c.PUT_SEQ].to_numpy()
     if not is_sorted_by_group(codes, put_seq):
         order = argsort_by_group(codes, put_seq)

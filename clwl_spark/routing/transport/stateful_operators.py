@@ -107,7 +107,6 @@ class _GroupState:
 
     @property
     def get(self) -> tuple[Any, ...]:
-        """The row in Spark's state store, or an empty tuple if there is none."""
         return self._value.get() or ()
 
     def update(self, value: tuple[Any, ...]) -> None:

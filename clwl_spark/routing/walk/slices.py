@@ -95,7 +95,6 @@ def sample_batch(messages: DataFrame, puts: pa.Table) -> pa.Table | None:
 
 
 def _rows_by_sender(messages: pa.Table) -> dict[str, NDArray[np.int64]]:
-    """Return the row numbers of each sender's messages."""
     qmgrs = messages[c.QMGR].combine_chunks().dictionary_encode()
     names = qmgrs.dictionary.to_pylist()
     codes = qmgrs.indices.to_numpy()

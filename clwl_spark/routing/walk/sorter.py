@@ -85,7 +85,6 @@ class Sorter:
         self._bindings = Bindings(plans, [], no_routes, shares_null_opens=rules.shares_null_opens)
 
     def _find_channel_puts(self) -> Flags:
-        """Flag the first nodes at which a channel puts a message and MQ chooses a route."""
         plans = self._plans
         table = self._transitions
         has_routes = np.diff(plans.first_route[plans.first_choice]) > 0
@@ -193,7 +192,6 @@ class Sorter:
         return pa.table(columns), to_ipc(openings, compress=True)
 
     def _may_be_bound(self, keys: pa.Table) -> Flags:
-        """Flag the messages that can have a binding key on some hop."""
         if not self._transitions.bound_routes:
             return np.zeros(keys.num_rows, np.bool_)
         node = keys[START].to_numpy()
@@ -205,7 +203,6 @@ class Sorter:
 
 
 def _recorded_routes(parts: Sequence[Slice], spool: Spool) -> pa.ChunkedArray:
-    """Return the `recorded_route` of a window's messages as bytes, in the order of `parts`."""
     chunks = []
     for part in parts:
         if part.block in spool.with_records:

@@ -92,7 +92,6 @@ def _combined(file: TableFile, extents: Iterable[Extent], schema: pa.Schema) -> 
 
 
 def _rejected_repeats(repeats: pa.Table, keys: bytes, payload: bytes) -> RoutedBlock:
-    """Reject some rows of a sorted block as duplicates."""
     puts = from_ipc(keys).take(repeats[ROW])
     carried = from_ipc(payload).take(repeats[ROW])
     put_seq = puts[c.PUT_SEQ].to_numpy()
@@ -102,7 +101,6 @@ def _rejected_repeats(repeats: pa.Table, keys: bytes, payload: bytes) -> RoutedB
 def _statistics(
     table: Transitions, keys: bytes, messages: pa.Table, steps: pa.Table, reported: set[int]
 ) -> str:
-    """Count what a walked block contains, as JSON. Its endings are added to `reported`."""
     leg = steps[CODE].to_numpy() // CODES_PER_LEG
     is_first_hop = steps[AT_SEQ].to_numpy() == 0
     is_late = np.repeat(messages[c.OUT_OF_ORDER].to_numpy(), messages[STEPS].to_numpy())

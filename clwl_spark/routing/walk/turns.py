@@ -62,7 +62,6 @@ class TurnOrder:
             yield _in_turn(rows) if len(runs) > 1 else rows
 
     def _take_from_runs(self, runs: list[int], bound: _Position) -> pa.Table:
-        """Concatenate the unread rows of some runs up to `bound`."""
         tables = self._file.read(*(self._runs[run] for run in runs))
         parts = [self._take(rows, run, bound) for run, rows in zip(runs, tables, strict=True)]
         return pa.concat_tables(parts).combine_chunks()

@@ -166,7 +166,6 @@ class Walker(BucketBatch):
         self._before_day: dict[int, _StateBeforeDay] = {}
 
     def _build_legs(self) -> Legs:
-        """Build the kernel's legs, with numbers by which it finds the leg of a bound route."""
         table = self._transitions
         channel_numbers: dict[tuple[str, str, str, bool], int] = {}
         object_numbers = {"": ANY_OBJECT}
@@ -288,7 +287,6 @@ class Walker(BucketBatch):
         return run.filter(~is_repeat) if is_repeat.any() else run
 
     def _note_recorded_puts(self, rows: pa.Table, file: ArrayFile) -> pa.Table:
-        """Add the messages with IS_RECORDED to `_recorded_puts`; return all without that column."""
         if IS_RECORDED not in rows.column_names:
             return rows
         recorded = rows.select([ID_HASH, SENDER]).filter(rows[IS_RECORDED])
@@ -299,7 +297,6 @@ class Walker(BucketBatch):
         return rows.drop_columns(IS_RECORDED)
 
     def _split_into_days(self, rows: pa.Table) -> Iterator[pa.Table]:
-        """Cut messages where their turns reach a new day, and into chunks for a message exit."""
         turn = rows[TURN].to_numpy()
         most_messages = EXIT_CHUNK_MESSAGES if self._exit else len(rows)
         start = 0
@@ -390,7 +387,6 @@ class Walker(BucketBatch):
         return steps, histories.turns
 
     def _read_openings(self, rows: pa.Table) -> _Openings | None:
-        """Look up the openings of some messages; None if they have none."""
         row = _writable(rows, OPENING)
         has_opening = row != NO_OPENING
         if not has_opening.any():
@@ -440,7 +436,6 @@ class Walker(BucketBatch):
         return _BindingKeys(np.array(by_message.offsets, np.int64), key_node[taken], key[taken])
 
     def _puts_at(self, node: Ints, first_node: Ints, rows: pa.Table, opening: Longs) -> pa.Table:
-        """Return the bind option, IDs and names of the put that each `opening` makes at a node."""
         puts = columns_of(rows.select(list(OPTIONAL_KEYS)).take(opening))
 
         # A later put is a channel's. It keeps the group, but not the application's MQOPEN.
@@ -495,7 +490,6 @@ class Walker(BucketBatch):
         raise ExitFunctionError(NOT_DETERMINISTIC)
 
     def _copy_histories(self, bound: BoundTo) -> Histories:
-        """Copy the histories of all queue managers into the arrays that the kernel changes."""
         histories = [sender.history for sender in self._senders]
         counter, balance, newest_snapshot, pending, *_ = zip(*histories, strict=True)
         arrivals = [state.forwarded.arrivals for state in self._states.values()]
@@ -516,7 +510,6 @@ class Walker(BucketBatch):
         )
 
     def _adopt_histories(self, histories: Histories) -> None:
-        """Copy the kernel's arrays back into each queue manager's history and state."""
         for index, state in enumerate(self._states.values()):
             channels = slice(self._first_channel[index], self._first_channel[index + 1])
             history = self._senders[index].history
@@ -528,7 +521,6 @@ class Walker(BucketBatch):
         self._handles.arrays = histories.handles
 
     def _exit_input(self, rows: pa.Table) -> pa.Table:
-        """Look up some messages in the sorted blocks, with the columns that an exit reads."""
         position = rows[POSITION].to_numpy()
         block = np.searchsorted(self._runs.block_starts, position, side="right") - 1
         node = rows[START].to_numpy()
@@ -627,7 +619,6 @@ class Walker(BucketBatch):
 
 
 def _narrow(numbers: NDArray[Any]) -> NDArray[Any]:
-    """Convert numbers that are not negative to the smallest type that holds them."""
     return numbers.astype(np.min_scalar_type(numbers.max()))
 
 

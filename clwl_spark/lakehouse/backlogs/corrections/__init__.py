@@ -13,8 +13,7 @@ one. `hops` keeps the prediction.
 - `sending`: ends them.
 - `trust`: counts the confirmed and corrected results.
 
-A *group* is the messages that have the same prediction and the same records, and a *family* is the
-groups that have the same first put. A *crossing* is a sighting whose sender is known. It shows that
-the channel ran at that time, and so ends the waits of other messages. `paths_of` opens a snapshot
-for predictions, and DELAY is the columns that say until when, and why, a hop was delayed.
+A *crossing* is a sighting whose sender is known. It shows that the channel ran at that time, and so
+ends the waits of other messages. A *group* is the messages that have the same prediction and the
+same records, and a *family* is the groups that have the same first put.
 """

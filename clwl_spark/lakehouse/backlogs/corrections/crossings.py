@@ -3,8 +3,7 @@
 A *link* is a sending queue manager, a channel and a receiving queue manager. Source: SEMANTICS P65
 and P95.
 
-A *wait* is a row of `held_paths` for messages that are predicted to wait for a link. MAX_SKEW is
-how much two queue managers' clocks may differ. Times are in microseconds.
+A *wait* is a row of `held_paths`. Times are in microseconds.
 """
 
 from collections import defaultdict
@@ -118,10 +117,7 @@ def crossed_messages(lake: Lake, held: DataFrame, key: str, since: int) -> DataF
 
 
 def _with_next_crossing(waits: DataFrame, crossings: DataFrame) -> DataFrame:
-    """Add to each wait the time of the next crossing of its link, as CROSSED_AT.
-
-    The result also has a row for each crossing, in which the columns of the waits are null.
-    """
+    """Add the next crossing's time as CROSSED_AT. Crossings get rows too, with null waits."""
     # Sorting both together finds each wait's next crossing, which a join would do quadratically.
     waits = waits.withColumn(_SINCE, F.greatest(_SINCE, F.unix_micros(c.PUT_TIME)))
     times = crossings.select(*_LINK, CROSSED_AT, F.col(CROSSED_AT).alias(_SINCE))

@@ -2,8 +2,6 @@
 
 A group takes the path in its family that agrees best with its records, and that path is rewritten
 if it still does not fit them.
-
-A group's evidence is its records and crossings.
 """
 
 from collections import Counter, defaultdict
@@ -133,17 +131,13 @@ def _decide_publication(group: Group, paths_of: OpenPaths) -> Iterator[Decision]
 
 
 def _closest_path(group: Group, usage: Counter[Path]) -> Path:
-    """Return the path, among those predicted for the same put, that best matches the records.
-
-    `usage` has those paths, each with the number of messages that are predicted to take it.
-    """
+    """Return the best match for the records. `usage` has each path's predicted messages."""
     predicted = group.path
     records = group.records
     if predicted.agrees_with(records):
         return predicted
 
     def closeness(path: Path) -> tuple[object, ...]:
-        """Rank by the records, then by likeness to the prediction, then by how common it is."""
         return (
             path.agreement(records),
             path.fits(records),
@@ -164,10 +158,7 @@ def _closest_path(group: Group, usage: Counter[Path]) -> Path:
 
 
 def _decide(group: Group, closest: Path, paths_of: OpenPaths) -> Decision:
-    """Adapt the closest path to a group's evidence, and compare it with the prediction.
-
-    `closest` is the path in the group's family that best matches its records.
-    """
+    """Adapt the closest path to a group's evidence, and compare it with the prediction."""
     predicted = group.path
     path = closest if closest.fits(group.records) else rewritten(closest, group, paths_of)
     if group.records.puts:
@@ -211,10 +202,7 @@ def _result(path: Path) -> tuple[object, ...]:
 
 
 def _mismatch(predicted: Path, closest: Path, decided: Path) -> Mismatch:
-    """Return the likeliest reason why a prediction was wrong.
-
-    `closest` is the predicted path that best matches the records, and `decided` is the final path.
-    """
+    """Return the likeliest reason why a prediction was wrong."""
     # Another predicted route fits as it is, so workload balancing just chose differently.
     if decided is closest and decided.destinations != predicted.destinations:
         return Mismatch.CHOICE

@@ -159,7 +159,6 @@ def _days_with_evidence(
 def _combine_days(
     decided_days: Sequence[DataFrame], held: DataFrame | None, path_rows: Mapping[Path, list[Row]]
 ) -> Corrected:
-    """Combine the results of `_decide_day` with the messages that were predicted to wait."""
     # When records are unloaded, the results to decide again are found by RECORDED_AT. So it must
     # cover a later crossing too, unless the message's own records show its end.
     is_crossed = ~F.col(SHOWS_END) & (F.col(CROSSED_AT) > F.col(RECORDED_AT))
@@ -186,10 +185,7 @@ def _decide_day(
     paths: pa.Table,
     path_rows: dict[Path, list[Row]],
 ) -> DataFrame | None:
-    """Decide one day's messages, and return those that get a result; None if none does.
-
-    The rows of their new paths are added to `path_rows`.
-    """
+    """Return the messages that get a result, or None. Add their new paths to `path_rows`."""
     groups = _read_groups(lake, messages, paths)
     # A group has evidence if it has records or crossings.
     if not any(group.has_evidence for group in groups):
@@ -208,11 +204,7 @@ def _decide_day(
 def _length_limits(
     lake: Lake, rule_set: RuleSet, paths: pa.Table, held: DataFrame | None
 ) -> list[int]:
-    """Return the message lengths above which some MAXMSGL can change a result.
-
-    They come from the snapshots of `paths`. With `held`, the snapshots under which those messages
-    were routed again after a wait count too.
-    """
+    """Return the lengths above which a MAXMSGL matters, in the snapshots of `paths` and `held`."""
     snapshots = set(paths[c.SNAPSHOT_ID].unique().to_pylist())
     if held is not None:
         steps = lake.read(HELD_PATHS.name)
@@ -224,15 +216,11 @@ def _length_limits(
 
 
 def _message_key() -> Column:
-    """Hash the columns that identify a message in both `hops` and `held_messages`."""
     return F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
 
 
 def _signature(plan_id: Column) -> Column:
-    """Return an aggregate that hashes all hops of a message, or all hops of a path.
-
-    A message has the same signature as the path that it takes.
-    """
+    """Hash all hops of a message or of a path. A message has the same hash as its path."""
     hop = hop_hash(plan_id)
     # XOR does not depend on the order of the hops. Equal hops cancel out, so their number is hashed
     # too.
@@ -336,10 +324,7 @@ def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group
 def _read_paths(
     lake: Lake, paths: pa.Table, pairs: set[tuple[int, int]]
 ) -> dict[tuple[int, int], Path]:
-    """Return the predicted `Path` for each pair of a path_id and a predicted_path_id.
-
-    The two IDs are equal unless the messages are held.
-    """
+    """Read each (path_id, predicted_path_id). The two are equal unless the messages are held."""
     paths = select_rows(paths, PATH_ID, [path_id for path_id, _ in pairs])
     as_put = _rows_by_path(lake, paths, PATH_ID)
     held = {}
@@ -362,10 +347,7 @@ def _read_paths(
 
 
 def _rows_by_path(lake: Lake, steps: pa.Table, key: str) -> dict[int, list[Row]]:
-    """Group rows of `paths` or `held_paths` by the ID in the column `key`, in step order.
-
-    Each row gets its ENDINGS, and its times are converted to microseconds.
-    """
+    """Group rows by `key`, in step order, with their ENDINGS and with times in microseconds."""
     endings = read_endings(lake, steps[ENDING_ID])
     by_path = rows_by_path(in_microseconds(steps), key)
     for row in chain.from_iterable(by_path.values()):
@@ -382,11 +364,7 @@ def _apply(
     exchanges: Sequence[Exchange],
     ids: Mapping[Path, int],
 ) -> DataFrame:
-    """Join each group's decision to its messages, and apply the exchanges.
-
-    `ids` has the `held_path_id` of each new path. That column is null for the messages that keep
-    their predicted path.
-    """
+    """Join decisions and exchanges to messages. `held_path_id` is null if the prediction stands."""
     rows = [
         (group_id, path and ids[path], evidence.value, shows_end, mismatch and mismatch.value)
         for group_id, path, evidence, shows_end, mismatch in decisions
@@ -408,8 +386,7 @@ def _exchanged(
 ) -> DataFrame:
     """Return the messages that get another path only to keep the routes' shares.
 
-    `ids` has the `held_path_id` of each new path. No record shows that these messages took it, so
-    their results count as predicted.
+    No record shows that they took it, so their results count as predicted.
     """
     rows = [(group_id, ids[path], start, stop) for group_id, path, start, stop in exchanges]
     schema = f"{_GROUP} bigint, {HELD_PATH_ID} bigint, start bigint, stop bigint"

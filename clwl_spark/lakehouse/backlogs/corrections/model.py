@@ -169,7 +169,6 @@ class Path:
 
     @cached_property
     def _endings(self) -> list[Row]:
-        """The endings of all hops and copies. A wait's row only says why the message waited."""
         return [ending for row in self.rows if row[PART] != Part.WAIT for ending in row[ENDINGS]]
 
     @cached_property
@@ -226,7 +225,6 @@ class Path:
         return any(self._can_lead_to(put, row) for row in rows if row[AT_QMGR] == put.qmgr)
 
     def _can_lead_to(self, put: RecordedPut, hop: Row) -> bool:
-        """Return whether a predicted hop agrees with the destination that MQ recorded there."""
         # Through a queue manager alias, MQ can record the addressee instead of the gateway.
         addressees = {later[c.OBJECT_QMGR] for later in self.route if later[HOP] > hop[HOP]}
         # The destination is not compared if the hop uses a sender channel to another host.
@@ -269,7 +267,6 @@ class Path:
         return (is_same_queue or ending.is_on_dynamic_queue) and not has_doubts
 
     def _passes_on(self, put: RecordedPut) -> bool:
-        """Return whether the message reaches a put's queue manager, and leaves it as recorded."""
         ending = self.ending
         # An ending with a reason is a failure. If only the channel rejects the message, the put
         # itself succeeds, as the record shows.

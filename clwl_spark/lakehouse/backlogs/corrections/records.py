@@ -4,9 +4,7 @@ Records come from two tables. `observed_routes` has the puts that MQ traced, inc
 `sightings` has the puts of receiving channels, each linked to its *origin*, which is the
 application's put of the same message.
 
-_ORIGIN is a hash that identifies an origin, and PUT_KEY one that identifies a row of `messages`.
-RECORDS has a message's recorded puts as text, and RECORDED_AT is the time of the last one. MAX_SKEW
-is how much two queue managers' clocks may differ. Times are in microseconds.
+Times are in microseconds.
 """
 
 from typing import Final
@@ -100,11 +98,7 @@ def after_new_records(lake: Lake, mark: Mark) -> TimeRanges:
 
 
 def _first_decided_put(lake: Lake, since: int) -> int | None:
-    """Return the earliest put time of the stored results whose last record is from `since` on.
-
-    If such records have changed, results from that put on have to be decided again. It is None if
-    there is no such result.
-    """
+    """Return the first put whose stored result has its last record from `since` on, or None."""
     results = lake.read_or_empty(RECORDED_RESULTS.name)
     if is_known_empty(results):
         return None
@@ -134,10 +128,7 @@ def _first_puts_by_day(lake: Lake, since: int) -> dict[int, int]:
 
 
 def _channel_puts(lake: Lake, times: TimeRanges) -> DataFrame:
-    """Return the puts that channels made at some times, as rows of `sightings`.
-
-    A sending channel's put to the dead-letter queue is not a sighting, so it is converted to one.
-    """
+    """Return rows of `sightings`, and a sending channel's dead letters converted to such rows."""
     sightings = lake.read_times(SIGHTINGS.name, times)
     routes = lake.read_times(OBSERVED_ROUTES.name, times)
     if is_known_empty(routes):
@@ -164,10 +155,9 @@ def _channel_puts(lake: Lake, times: TimeRanges) -> DataFrame:
 
 
 def _as_sightings(lake: Lake, dead_letters: DataFrame, first_time: int) -> DataFrame:
-    """Convert sending channels' dead letters to sightings, by linking each to its origin.
+    """Link each dead letter to its origin, or drop it.
 
-    A dead letter is dropped unless exactly one application's put has its message ID, and that put
-    is at most MAX_TRANSIT earlier. `first_time` is the time of the first dead letter.
+    Exactly one application's put must have its message ID, at most MAX_TRANSIT earlier.
     """
     messages = lake.read_times(MESSAGES.name, TimeRanges.of([(first_time - MAX_TRANSIT, END)]))
     messages = messages.join(dead_letters.select(c.MESSAGE_ID), c.MESSAGE_ID, "left_semi")
@@ -213,10 +203,7 @@ def puts_with_records(lake: Lake, times: TimeRanges) -> DataFrame:
 
 
 def _distinct_puts(lake: Lake, times: TimeRanges) -> DataFrame:
-    """Return the applications' puts of some times from `messages`, one row for each PUT_KEY.
-
-    Each has its options and its _ORIGIN. `is_accepted` means that MQ recorded its success.
-    """
+    """Return a row for each PUT_KEY. `is_accepted` means that MQ recorded the put's success."""
     # A message has these columns only if it was loaded from MQ's record of a successful put.
     is_accepted = F.isnotnull(c.RECORDED_QMGR) | F.isnotnull(c.RECORDED_CONTEXT)
     names = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME, *_FIRST_RECORD, *OPTIONS)
@@ -230,31 +217,24 @@ def _distinct_puts(lake: Lake, times: TimeRanges) -> DataFrame:
 
 
 def _origin_key(qmgr: str, time: str) -> Column:
-    """Hash the queue manager, time and message ID by which a record names an application's put.
-
-    `qmgr` and `time` are the names of the columns to use.
-    """
+    """Hash the queue manager, time and message ID by which a record names an application's put."""
     return F.xxhash64(qmgr, F.unix_micros(time), F.coalesce(c.MESSAGE_ID, F.unhex(F.lit(""))))
 
 
 def _other_than(queue: Column, first_name: str) -> Column:
     """Return a queue's name, or null if it equals the name that the application used.
 
-    Messages with equal records are decided together. Each dynamic queue has its own name, so
-    keeping that name would separate them all. `first_name` is the column that has the application's
-    name.
+    Messages with equal records are decided together, and dynamic queues' names would part them.
     """
     return F.when(queue != F.col(first_name), queue)
 
 
 def _put_text(**fields: Column) -> Column:
-    """Encode a `RecordedPut` as text. Its qmgr is the row's, and missing fields are blank."""
     values = (fields.get(name, F.lit("")).cast("string") for name in RecordedPut._fields[1:])
     return F.concat_ws(BETWEEN_FIELDS, c.QMGR, *(F.coalesce(value, F.lit("")) for value in values))
 
 
 def _refusals(lake: Lake, times: TimeRanges) -> DataFrame:
-    """Return the reason of each application's put that MQ recorded as failed."""
     routes = lake.read_times(OBSERVED_ROUTES.name, times)
     # A row with neither a put_seq nor a message ID is an event. INBOUND_CHANNEL is null unless a
     # channel made the put.
@@ -300,7 +280,6 @@ def _later_puts(lake: Lake, times: TimeRanges, puts: DataFrame) -> DataFrame:
 
 
 def _sighting_text(is_dead_letter: Column) -> Column:
-    """Encode a channel's put as a `RecordedPut`."""
     # For a dead letter, _TRIED and the reason are those of the channel's failed put before it.
     # `first_name` is the name that the application used.
     resolved_queue = F.coalesce(c.RECORDED_OBJECT, c.OBJECT_NAME)
@@ -317,7 +296,6 @@ def _sighting_text(is_dead_letter: Column) -> Column:
 
 
 def _failed_attempts(lake: Lake, times: TimeRanges, dead_letters: DataFrame) -> DataFrame:
-    """Return the reason and the queue of the channel's last failed put before each dead letter."""
     message = [c.QMGR, c.MESSAGE_ID]
     routes = lake.read_times(OBSERVED_ROUTES.name, times)
     # INBOUND_CHANNEL is null unless a channel made the put.

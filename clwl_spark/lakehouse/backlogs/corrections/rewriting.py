@@ -2,9 +2,6 @@
 
 The new path follows the closest predicted one as far as the records agree with it, and then follows
 the records.
-
-A path's `hops` are those that the message makes, and its `route` adds those that it would make if
-nothing stopped it. `paths` predicts where puts go under one snapshot.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,7 +26,7 @@ from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Ending, Put, unknown_ending
 from clwl_spark.routing.paths.root_causes import at_root
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     DELAY,
@@ -100,10 +97,7 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
 
 
 def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
-    """Return the hops up to the last recorded put.
-
-    The message got past all but the last one, so their predicted endings are removed.
-    """
+    # The message got past all of these but the last, so their predicted endings are removed.
     hops = _route_through_records(path, records)
     recorded = {put.qmgr: put for put in records.puts}
     passed = [_passed_hop(hop, following, path, recorded) for hop, following in pairwise(hops)]
@@ -116,11 +110,9 @@ def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
 
 
 def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, RecordedPut]) -> Row:
-    """Return a hop, changed so that the message passes it and goes on to `following`.
+    """Return a hop without its predicted ending, because the records show that the message passed.
 
-    The records show that the message got further, so any predicted ending is removed. If
-    `following` is off the predicted `path`, the hop also gets the recorded route. `recorded` has
-    the recorded puts by queue manager.
+    If `following` is off the predicted `path`, the hop also gets the recorded route.
     """
     # A null ENDS means that the path continues.
     row = with_endings(hop, []) | {HAPPENS: True, ENDS: None}
@@ -136,11 +128,7 @@ def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, Rec
 
 
 def _route_through_records(path: Path, records: Records) -> list[Row]:
-    """Return hops that visit the queue manager of each recorded put, in order.
-
-    They are those of the predicted route until a record is off that route. From there on, a new hop
-    is built for each record.
-    """
+    """Follow the predicted route until a record is off it, then build a hop for each record."""
     route = path.route
     hops = route[:1]
     for put in records.puts:
@@ -165,11 +153,7 @@ def _continued_to(put: RecordedPut, hops: list[Row], route: list[Row]) -> list[R
 
 
 def _unpredicted_hop(before: Row, put: RecordedPut, queue: str) -> Row:
-    """Build the hop of a recorded put that is not on the predicted route. It has no route yet.
-
-    It follows the hop `before`, and keeps its snapshots and delay. `queue` is the name that is put
-    to.
-    """
+    """Build a hop without a route, which keeps the snapshots and delay of the hop `before`."""
     kept = {name: before.get(name) for name in (c.SNAPSHOT_ID, ROUTED_UNDER, *DELAY)}
     return {
         **dict.fromkeys(HELD_PATHS.names),
@@ -188,10 +172,7 @@ def _unpredicted_hop(before: Row, put: RecordedPut, queue: str) -> Row:
 
 
 def _sent_to(hop: Row, dest: str, queue: str, xmitq: str) -> Row:
-    """Return a hop with a recorded route in place of its predicted one.
-
-    `xmitq` is blank if the record names none, and the predicted one then stays.
-    """
+    """Give a hop a recorded route. With a blank `xmitq`, the predicted one stays."""
     return {
         **hop,
         **_NO_ROUTE,
@@ -203,7 +184,6 @@ def _sent_to(hop: Row, dest: str, queue: str, xmitq: str) -> Row:
 
 
 def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
-    """Make the hop of the last record end as recorded: delivered, failed, or sent on."""
     records = group.records
     # A blank queue stands for the name that the application used.
     queue = records.last.queue or path.route[0][c.OBJECT_NAME]
@@ -265,10 +245,8 @@ def _recorded_ending(
 ) -> Ending | None:
     """Return how a subscriber's copy really ends; None if a recorded put leaves it as predicted.
 
-    The put can show that a copy which was to arrive was dead-lettered, or that a copy which was to
-    fail was delivered. `is_only_copy` means that no other copy ends on that queue manager.
-
-    `copy` is the copy's predicted row of `hop_endings`, and `hop` is the row that it belongs to.
+    `copy` is its row of `hop_endings`. `is_only_copy` means that no other ends on that queue
+    manager.
     """
     predicted = stored_ending(copy)
     records = Records([put])
@@ -298,10 +276,7 @@ def predicted_endings(paths: Paths, put: Put, length: int = 0) -> list[Ending]:
 
 
 def _channel_to(paths: Paths, hop: Row) -> str | None:
-    """Return a cluster channel from a hop's queue manager to its destination; None if none.
-
-    MQ recorded that destination, so a channel counts even if the predicted rules eliminate it.
-    """
+    """Return a channel to MQ's recorded destination, even an eliminated one; None if none."""
     put = put_of(hop)
     paths.flows([put])  # This adds the put's plan to `paths.plans`.
     plan = paths.plans.get(put.request(paths.network.snapshot_id))
@@ -311,10 +286,7 @@ def _channel_to(paths: Paths, hop: Row) -> str | None:
 
 
 def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:
-    """Return the ending of a message that MQ recorded as delivered to a queue.
-
-    The snapshot's own ending is preferred, because it also shows whether anything reads the queue.
-    """
+    """Prefer the snapshot's own ending, because it also shows whether anything reads the queue."""
     # The put names its own queue manager, so that it is not balanced to another instance.
     for ending in predicted_endings(paths, Put(qmgr, queue, qmgr)):
         if ending.has_arrived and ending.qmgr == qmgr:
@@ -323,7 +295,6 @@ def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:
 
 
 def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
-    """Describe a refusal or a dead letter that MQ recorded, and that no snapshot predicts."""
     put = records.last
     queue = put.queue or hop[c.OBJECT_NAME]
     detail = f"MQ recorded failed puts to {queue} on {put.qmgr}, which no snapshot explains"
@@ -349,10 +320,7 @@ def _failure(hop: Row, records: Records, disposition: Disposition) -> Ending:
 def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> Ending:
     """Predict how a message ends after its last record, which shows only that it was sent on.
 
-    If the snapshot shows a problem on that route which routing did not expect, the ending is
-    unknown, with the cause UNEXPECTED_ROUTE (P92).
-
-    `hop` is the put of that record, with its route. `bind` and `length` are those of the message.
+    A problem on that route which routing did not expect makes it UNEXPECTED_ROUTE (P92).
     """
     # `expected` is how the put ends when routing chooses among all routes. If MQ's own choice is
     # known, `endings` is narrowed to that destination.
@@ -385,10 +353,7 @@ def _ending_beyond(paths: Paths, hop: Row, bind: str | None, length: int) -> End
 def _endings_at_destination(
     paths: Paths, hop: Row, bind: str | None, length: int, expected: Sequence[Ending]
 ) -> list[Ending]:
-    """Predict the endings of a message that MQ sent to a hop's destination, the likeliest first.
-
-    `expected` are the endings of the same put when routing chooses the destination.
-    """
+    """List them likeliest first. `expected` are the endings if routing chooses the destination."""
     qmgr = hop[AT_QMGR]
     dest = hop[c.DEST_QMGR]
     queue = hop[c.DEST_OBJECT]
@@ -438,11 +403,9 @@ def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Rec
 
 
 def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row, list[Row]]:
-    """Return the delay that the last record shows, and the predicted wait that explains it.
+    """Return the hops' delay cells, which are null if the last record came promptly.
 
-    The delay is a dict of columns for the hops, which are null if the record came promptly. The
-    wait is a list of at most one row, changed to end at the record's time. `earlier_waits` are the
-    waits that were predicted before that record's hop.
+    Also return at most one of the `earlier_waits`, changed to end at the record's time.
     """
     no_delay: Row = dict.fromkeys((*DELAY, REACHED_AT))
     # `is_late` means that the record came later than different clocks can explain, and `until` is
@@ -454,7 +417,7 @@ def _recorded_delay(earlier_waits: Sequence[Row], records: Records) -> tuple[Row
         return no_delay | {DELAYED_UNTIL: until}, []
 
     wait = earlier_waits[0]  # The first wait gets the blame for the whole delay.
-    delay = no_delay | {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: until}
+    delay = no_delay | pick(wait, DELAY) | {DELAYED_UNTIL: until}
     # A wait that was to end in a reallocation keeps no row.
     if wait[WAIT_END] == WaitEnd.MOVED:
         return delay, []

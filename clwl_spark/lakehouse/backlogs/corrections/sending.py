@@ -23,7 +23,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.queues import channel_fallback
 from clwl_spark.routing.paths.root_causes import at_root
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -58,14 +58,11 @@ def sent_by(path: Path, crossings: Sequence[Crossing], length: int, paths_of: Op
 def _after_sending(
     path: Path, wait: Row, until: int, length: int, paths_of: OpenPaths
 ) -> list[Row]:
-    """Return a path's rows after one of its waits is ended at the time `until`.
-
-    If `until` is 0, the message did not wait at all, and the wait's row is removed.
-    """
+    """Return a path's rows with a wait ended at `until`, or removed if that is 0."""
     # Without this wait, the message is still late if an earlier wait has delayed it.
     delay: Row = dict.fromkeys(DELAY)
     if delayed_until := until or wait[DELAYED_UNTIL]:
-        delay = {name: wait[name] for name in DELAY} | {DELAYED_UNTIL: delayed_until}
+        delay = pick(wait, DELAY) | {DELAYED_UNTIL: delayed_until}
     rows = []
     # FAILS_NEXT says whether the message fails after this wait. That can change if hops are added.
     fails = wait[FAILS_NEXT]
@@ -87,7 +84,6 @@ def _after_sending(
 
 
 def _with_delay(hop: Row, wait: Row, delay: Row) -> Row:
-    """Give the DELAY cells to the hop at which a message waited, or to a later one."""
     if hop[HOP] <= wait[HOP]:
         return hop | delay
     # REACHED_AT is when a hop's put was made, so it changes only for the hops after the wait.
@@ -111,11 +107,7 @@ def _depends_on(row: Row, wait: Row) -> bool:
 
 
 def _onward(path: Path, hop: Row, wait: Row, length: int, paths: Paths) -> Iterator[Row]:
-    """Yield the hop at which a message waited, now without the wait, and the hops after it.
-
-    If no later hops are known, the hop itself gets the endings that are predicted beyond the
-    channel.
-    """
+    """Yield the hop that waited, and those after it. If none follow, it gets the endings beyond."""
     # `route` also has the hops that the message would have made without the wait. A publication's
     # rows branch, so they are not used.
     later_hops = [] if path.has_copies else path.route[len(path.hops) :]
@@ -130,10 +122,7 @@ def _onward(path: Path, hop: Row, wait: Row, length: int, paths: Paths) -> Itera
 
 
 def _until_stopped(hops: Sequence[Row], channel: str, length: int, paths: Paths) -> Iterator[Row]:
-    """Yield a message's later hops, up to the first that harms it, or else the last.
-
-    That hop gets the message's ending. `channel` is the one that brings it to the first hop.
-    """
+    """Yield later hops up to the first that harms the message, or the last, with its ending."""
     for hop in hops:
         # This hop only showed where the route leads. Now the message really makes it.
         row = hop | {HAPPENS: True}
@@ -148,10 +137,7 @@ def _until_stopped(hops: Sequence[Row], channel: str, length: int, paths: Paths)
 
 
 def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending | None:
-    """Return the likeliest ending of a message at a hop; None if it travels on to the next one.
-
-    It ends here if this hop harms it, or if no further hop is known (`is_last`).
-    """
+    """Return the likeliest ending if the hop harms the message or is its last; otherwise None."""
     possible = predicted_endings(paths, put_of(hop), length)
     # The prediction covers all routes and later hops, but only harm on this hop's own route stops
     # the message here.
@@ -167,10 +153,7 @@ def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending 
 
 
 def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row, length: int) -> Ending:
-    """Predict how a message, or a subscriber's copy, ends once it has crossed a wait's channel.
-
-    `hop` is the put that waited, and `copy` is the row of `hop_endings` for that message or copy.
-    """
+    """Predict how a message or `copy`, a row of `hop_endings`, ends beyond a wait's channel."""
     qmgr = wait[NEXT_QMGR]
     put = Put(qmgr, hop[c.DEST_OBJECT], hop[c.DEST_QMGR])
     # A publication is published again at the other end. If this copy's subscription has a DEST
@@ -186,11 +169,7 @@ def _beyond(paths: Paths, hop: Row, wait: Row, copy: Row, length: int) -> Ending
 
 
 def _by_channel(paths: Paths, ending: Ending, channel: str, length: int) -> Ending:
-    """Adapt an ending to a put that a channel makes, and attribute it to its root cause.
-
-    A channel cannot pass a refusal on to the application. Its own handling of a failed put applies
-    instead, such as the dead-letter queue.
-    """
+    # A channel cannot pass a refusal on to the application, so its own handling applies.
     if ending.disposition == Disposition.REFUSED:
         ending = channel_fallback(paths.network, ending.qmgr, channel, length).applied_to(ending)
     return at_root(paths.network, ending)

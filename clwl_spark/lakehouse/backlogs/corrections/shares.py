@@ -4,8 +4,6 @@ Which message takes which turn of a round robin is never predicted exactly. If o
 is traced, its records would take messages away from a broken host, and none would ever go the other
 way. So when a record moves a message from path A to path B, a message whose end has no record is
 moved from B to A.
-
-`chosen` pairs each group of a family with the predicted path that best matches its records.
 """
 
 from collections import Counter
@@ -112,7 +110,6 @@ def _exchanges(
 
 
 def _shifts_by_records(chosen: Chosen) -> _Shifts:
-    """Count how the records have moved messages between paths."""
     gained: Counter[Path] = Counter()
     vacated: Counter[_Place] = Counter()
     for group, path in _other_turns(chosen):

@@ -167,7 +167,6 @@ def refuted_causes(counts: Counts, snapshot_id: str) -> set[StoredCause]:
 
 
 def _count_results(counts: Counts) -> list[tuple[str, str, int]]:
-    """Return (evidence, mismatch, messages) for the stored results of some messages."""
     if not has_records(counts.lake):
         return []
     results = counts.lake.read_or_empty(RECORDED_RESULTS.name)

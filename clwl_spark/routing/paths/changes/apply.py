@@ -176,7 +176,6 @@ def _qmgrs_in(readings: Sequence[FileReading]) -> set[str]:
 def _ingest_readings(
     snapshot: Snapshot, readings: Sequence[FileReading]
 ) -> tuple[Snapshot, list[Reject]]:
-    """Apply parsed MQSC files to a snapshot in memory, as `clwl ingest --base` would."""
     qmgrs = {member for qmgr in _qmgrs_in(readings) for member in snapshot.groups.members(qmgr)}
     # What a full repository displays can change the definitions of other queue managers.
     scope = {
@@ -198,10 +197,7 @@ _RowsByTable = dict[str, dict[Any, Row]]
 def _merge_readings(
     snapshot: Snapshot, readings: Sequence[FileReading], scope: Mapping[str, Condition]
 ) -> tuple[Snapshot, list[Reject]]:
-    """Apply parsed commands or channel status to the rows in `scope`.
-
-    That usually needs only ingest's step for one queue manager, which takes milliseconds.
-    """
+    # Usually this needs only ingest's step for one queue manager, which takes milliseconds.
     if "queues" in scope and any(qmgr in snapshot.groups for qmgr in _qmgrs_in(readings)):
         return _ingest_readings(snapshot, readings)  # It reaches the group's other members.
 
@@ -237,7 +233,6 @@ def _filled(key: tuple[Any, ...], rows: Mapping[Any, Row]) -> Row:
 def _apply_to_each_qmgr(
     snapshot: Snapshot, readings: Sequence[FileReading], tables: Mapping[str, list[Row]]
 ) -> tuple[_RowsByTable, list[Reject]]:
-    """Run ingest's step for each queue manager in `readings`, on its rows in `tables`."""
     rows_by_owner: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     for table, rows in tables.items():
         for row in rows:
@@ -275,7 +270,6 @@ def _needs_repositories(
 
 
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:
-    """Return a filter for a snapshot table's rows that were ingested from these queue managers."""
     columns = TABLES[table].names
     if c.OBSERVER not in columns:
         return one_of(c.QMGR, qmgrs)
@@ -336,10 +330,7 @@ def sides_differ(sides: Sides) -> bool:
 
 
 def _is_fluctuation(row: ChangedRow, snapshot: Snapshot) -> bool:
-    """Return whether a changed row only shows normal drift in a queue's depth or writers.
-
-    The queue must be neither empty nor full, both before and after.
-    """
+    """Return whether a queue's depth or writers only drift, and it is never empty or full."""
     if row.table != QUEUE_STATUS.name or not (row.before and row.after) or c.IPPROCS in row.columns:
         return False
     qmgr = row.after[c.QMGR]

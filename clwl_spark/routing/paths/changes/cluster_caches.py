@@ -13,11 +13,12 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.routing.paths.changes.restart import with_restarted_listeners
 from clwl_spark.routing.paths.changes.rows import ChangedRow, changed_rows
 from clwl_spark.routing.paths.network import Network, one_of
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import SHOWS_IT
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
@@ -89,7 +90,6 @@ def _changed_definitions(
 def _with_owners_rows_updated(
     snapshot: Snapshot, table: str, changes: Sequence[ChangedRow], owners: set[str]
 ) -> Snapshot:
-    """Apply changed definitions to the owners' own rows, which an older DISPLAY may contradict."""
 
     def is_owners_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
         return is_in(col(c.QMGR), owners) & ~_is_view(col)
@@ -103,7 +103,7 @@ def _with_owners_rows_updated(
             rows.append(row)
         elif change.after:  # Otherwise the object was deleted.
             altered = comparison.differing(change.before or change.after, change.after)
-            rows.append(row | {column: change.after[column] for column in altered})
+            rows.append(row | pick(change.after, altered))
     return snapshot.replacing(table, is_owners_row, rows)
 
 
@@ -166,7 +166,7 @@ def _update_view_rows(
 ) -> Iterator[Row]:
     """Yield rows with cluster cache entries updated to the `new` definitions, or else dropped."""
     not_attributes = (*TABLES[table].keys, c.SOURCE, c.ALTERED)
-    attributes = [column for column in TABLES[table].names if column not in not_attributes]
+    attributes = other_than(TABLES[table].names, *not_attributes)
     for row in rows:
         key = _object_key(table, row)
         is_cache_entry = row[c.OBSERVER] not in (DEFAULT_OBSERVER, row[c.QMGR])
@@ -246,7 +246,6 @@ def _definitions_by_key(table: str, rows: list[Row]) -> _Definitions:
 
 
 def _view_key(table: str, row: Row) -> tuple[str, _Key]:
-    """Return whose view a row is in, and the key of its object."""
     return row[c.OBSERVER], _object_key(table, row)
 
 
@@ -262,13 +261,11 @@ def _cluster_members(snapshot: Snapshot) -> _Members:
 
 
 def _observers(snapshot: Snapshot, table: str) -> set[str]:
-    """Return the queue managers whose cluster cache has rows in one of a snapshot's tables."""
     key = ("viewers", table)
     return snapshot.memo.get(key, lambda: snapshot.names(table, c.OBSERVER, _is_view))
 
 
 def _is_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-    """True for a row that one queue manager's cluster cache has about another's object."""
     return (col(c.OBSERVER) != DEFAULT_OBSERVER) & (col(c.OBSERVER) != col(c.QMGR))
 
 

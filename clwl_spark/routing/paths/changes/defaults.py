@@ -8,6 +8,7 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS
 from clwl_spark.snapshots.snapshot import Snapshot, every_row
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
@@ -70,7 +71,7 @@ def _displays_with_definitions(table: str, rows: DataFrame) -> DataFrame:
 
     Grain: one row per such DISPLAY row.
     """
-    keys = [column for column in TABLES[table].keys if column != c.OBSERVER]
+    keys = other_than(TABLES[table].keys, c.OBSERVER)
     attributes = (
         F.col(column).alias(_definition_column(column)) for column in TOPOLOGY_DEFAULTS[table]
     )
@@ -83,7 +84,7 @@ def _sourceless_definitions_with_views(table: str, rows: DataFrame) -> DataFrame
 
     Only definitions that have no source file are selected.
     """
-    keys = [column for column in TABLES[table].keys if column != c.OBSERVER]
+    keys = other_than(TABLES[table].keys, c.OBSERVER)
     views = rows.where((F.col(c.OBSERVER) != DEFAULT_OBSERVER) & ~_is_own_display()).select(*keys)
     has_null = reduce(or_, (F.col(column).isNull() for column in TOPOLOGY_DEFAULTS[table]))
     return rows.where(_is_sourceless_definition() & has_null).join(views, keys, "left_semi")
@@ -109,12 +110,10 @@ def _fill_defaults(table: str, rows: DataFrame, displays: DataFrame) -> DataFram
 
 
 def _is_missing_from_display(column: str) -> Column:
-    """True where an MQ object's definition sets an attribute that is null in its DISPLAY row."""
     return F.col(column).isNull() & F.col(_definition_column(column)).isNotNull()
 
 
 def _is_sourceless_definition() -> Column:
-    """True for a row with an MQ object's definition that was not ingested from a file."""
     return (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & F.col(c.SOURCE).isNull()
 
 

@@ -117,7 +117,6 @@ class Effect:
         return Paths(network, self.before.rule_set, shortcut, subscribers=subscribers)
 
     def _can_change_subscribers(self) -> bool:
-        """Return whether a topic, a subscription, or a member of a topic's cluster changes."""
         topic_clusters = self.changed.snapshot.names("topics", c.CLUSTER)
         return any(
             row.table in ("topics", "subscriptions")
@@ -192,7 +191,6 @@ class Effect:
         return {row.versions[0][c.QUEUE] for row in self.rows if row.table == "queues"}
 
     def _may_return(self, flow: Flow) -> bool:
-        """Return whether a put has an untraceable path to a queue name that a what-if changes."""
         return any(
             ending.is_unknown and ending.queue in self._changed_queues for ending in flow.endings
         )
@@ -211,7 +209,6 @@ class Effect:
         return affected_puts(routing_rows, self.before.network, self.changed)
 
     def _reusable_plans(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Return the routes already computed for these puts, where the change cannot alter them."""
         old_id = self.before.network.snapshot_id
         reusable = {}
         for request in requests:
@@ -222,14 +219,12 @@ class Effect:
         return reusable
 
     def _keeps_plan(self, request: Request) -> bool:
-        """Return whether a put is certain to have the same routes after the change."""
         if request not in self._replan_scope:
             return True
         return request.object_type == ObjectType.TOPIC and self._keeps_topic_plans
 
     @cached_property
     def _keeps_topic_plans(self) -> bool:
-        """Whether only ordinary queues change, which publications meet after they are routed."""
         before = self.before.network
         if before.defined != self.changed.defined or before.down != self.changed.down:
             return False
@@ -238,7 +233,6 @@ class Effect:
         )
 
     def _is_ordinary_queue(self, row: ChangedRow) -> bool:
-        """Return whether a changed row is that of a queue which MQ itself does not put to."""
         return row.table == "queues" and not any(
             is_implicit_queue(side, queue[c.QMGR], queue[c.QUEUE])
             for side in (self.before.network, self.changed)
@@ -294,12 +288,10 @@ def _planning_rows(
 
 
 def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
-    """Return whether a row is added, removed, or altered in a column that is not ignored."""
     return len(row.versions) == 1 or any(column not in ignored for column in row.columns)
 
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
-    """Copy a put's possible routes for reuse in another snapshot, replacing their IDs."""
     plan_id = {c.PLAN_ID: spark_hash(request)}
     return replace(
         plan,

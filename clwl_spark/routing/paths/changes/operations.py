@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.errors import InputError, near_names
 from clwl_spark.mq import commands
-from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, status_tier
 from clwl_spark.routing.paths.changes.parser import ChannelCommand, QmgrDown, QmgrUp
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.rows import Row
@@ -94,7 +94,6 @@ class _MessageChannelStatuses:
         return list(chain.from_iterable(self._rows.values()))
 
     def apply(self, change: StatusChange) -> None:
-        """Set the status of a channel or queue manager, and that of the senders to it."""
         if (change.qmgr, change.channel) in self._ends:
             self._set(change.qmgr, change.channel, change.status, change.other)
         if not change.channel and change.status == "RUNNING":
@@ -103,12 +102,11 @@ class _MessageChannelStatuses:
             self._down.add(change.qmgr)
 
         for qmgr, channel in self._senders_affected_by(change):
-            tiers = (STATUS_TIERS.get(row[c.STATUS], 1) for row in self._rows[qmgr, channel])
+            tiers = (status_tier(row[c.STATUS]) for row in self._rows[qmgr, channel])
             if new_status := _SENDER_STATUS.get((change.status, max(tiers, default=1))):
                 self._set(qmgr, channel, new_status)
 
     def _senders_affected_by(self, change: StatusChange) -> Iterator[tuple[str, str]]:
-        """Yield (queue manager, channel) of the senders whose other end stops or starts."""
         ends_qmgr = not change.channel and change.status != "RUNNING"
         for (qmgr, channel), receivers in self._receivers_by_sender.items():
             is_selected = change.channel in ("", channel) and change.other in ("", qmgr)
@@ -239,10 +237,7 @@ class _ChangeDraft:
     receivers: dict[tuple[str, str], str] = field(default_factory=dict)
 
     def set_sender_status(self, qmgr: str, channel: str, dest: str, status: str) -> None:
-        """Record a CLUSSDR's simulated status as DISPLAY CHSTATUS text, to be ingested later.
-
-        The status is RETRYING at best if the other end is down or stopped.
-        """
+        """Record the status as DISPLAY CHSTATUS text; at best RETRYING if the other end is down."""
         is_unreachable = dest in self.down or self.receivers.get((dest, channel)) == "STOPPED"
         if is_unreachable and STATUS_TIERS[status] < STATUS_TIERS[_RETRYING]:
             status = _RETRYING
@@ -258,7 +253,6 @@ class _ChangeDraft:
         self.shown[qmgr][channel, "CLUSSDR", dest] = _chstatus_output(body)
 
     def finish(self) -> ChangeTexts:
-        """Return each queue manager's text, with its commands first, and the other effects."""
         texts = {}
         for qmgr in dict.fromkeys([*self.lines, *self.shown]):
             header = f"Starting MQSC for queue manager {qmgr}."
@@ -314,7 +308,6 @@ def _set_channel_status(
 def _set_cluster_channel(
     change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """Simulate STOP or START of a cluster channel, at its receiver or at its senders."""
     hosts = _receiver_hosts(change, outline)
     commanded = set()
     for host in hosts:
@@ -339,10 +332,7 @@ def _set_cluster_channel(
 def _set_message_channel(
     change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> bool:
-    """Simulate STOP or START of a non-cluster channel, and return whether the channel exists.
-
-    Without ON, the sending end is meant if the snapshot has it.
-    """
+    """Return whether the channel exists. Without ON, the sending end is meant if there is one."""
     ends = {
         qmgr: end
         for (qmgr, channel), end in outline.ends.items()
@@ -387,10 +377,7 @@ def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[st
 def _set_receiver_status(
     change: ChannelCommand, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
 ) -> None:
-    """Simulate stopping or starting a CLUSRCVR, which makes its senders retry or run.
-
-    A CLUSSDR in a worse state, such as STOPPED, keeps it.
-    """
+    """Make the senders retry or run. A CLUSSDR in a worse state, such as STOPPED, keeps it."""
     draft.receivers[owner, change.channel] = change.status
     senders = outline.cluster_peers(owner)
     header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
@@ -405,7 +392,6 @@ def _set_receiver_status(
 
 
 def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
-    """Simulate endmqm: mark the queue manager as down, and the channels to it as RETRYING."""
     require_qmgr(change.words, change.qmgr, outline)
     draft.down.add(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "STOPPED"))
@@ -422,7 +408,6 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -
 
 
 def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
-    """Simulate strmqm: RETRYING channels to the queue manager run, and stopped ones stay so."""
     require_qmgr(change.words, change.qmgr, outline)
     draft.down.discard(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "RUNNING"))

@@ -30,7 +30,7 @@ from clwl_spark.routing.paths.model import MAX_HOPS, Put, StatusOverride
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.put_plans import PutPlan, Statuses, replan_with_statuses
 from clwl_spark.routing.paths.repositories import is_isolated, isolated_by_outage
-from clwl_spark.rows import Row, group_by, without_empty
+from clwl_spark.rows import Row, group_by, pick, without_empty
 from clwl_spark.tables import columns as c
 
 _STOPPED: Final = "STOPPED"
@@ -123,7 +123,6 @@ class Components:
 
     @cached_property
     def _receivers(self) -> dict[tuple[OutageKind, str], list[tuple[str, str]]]:
-        """The CLUSRCVRs that each outage of a channel, queue manager or cluster would disable."""
         receivers = defaultdict(list)
         for qmgr, channel, cluster in self.rows:
             receivers[OutageKind.CHANNEL, channel].append((qmgr, channel))
@@ -132,7 +131,6 @@ class Components:
         return receivers
 
     def _overrides_for(self, outage: Outage) -> list[StatusOverride]:
-        """Return the statuses that one outage gives cluster channels; fail if it is unknown."""
         status = _RETRYING if outage.part is OutageKind.QMGR else _STOPPED
         overrides = [
             StatusOverride(outage.on, qmgr, channel, status)
@@ -148,7 +146,6 @@ class Components:
         return overrides
 
     def _suggest_names(self, outage: Outage) -> str:
-        """Suggest names for an unknown outage: its own in another case, or else the first few."""
         names = sorted({valid.name for valid in self.outages([outage.part])})
         shown = [name for name in names if name.upper() == outage.name.upper()] or names[:8]
         ellipsis = ", ..." if len(names) > len(shown) else ""
@@ -207,7 +204,6 @@ class _CasePaths:
         return channels | self.down | self.isolated
 
     def worsened_statuses(self, qmgr: str, candidates: Iterable[Row]) -> Statuses:
-        """Return, by channel, the worse status that the outages give a put's candidates."""
         statuses = {}
         for candidate in candidates:
             receiver = (candidate[c.DEST_QMGR], candidate[c.CHANNEL])
@@ -218,10 +214,7 @@ class _CasePaths:
         return statuses
 
     def interrupts(self, flow_hop: FlowHop) -> bool:
-        """Return whether the outages stop a channel or queue manager that a hop uses.
-
-        Losing contact with the full repositories also counts.
-        """
+        """Return whether a hop loses a channel, a queue manager or its full repositories."""
         if flow_hop.hop.place.qmgr in self.isolated:
             return True
         return any(
@@ -264,9 +257,8 @@ class _CasePaths:
         return {put for flow_hop in explored for put in flow_hop.next_puts}.difference(flow_hops)
 
     def _plan_requests(self, requests: Collection[Request]) -> dict[Request, PutPlan]:
-        """Compute the routes that puts can take during these outages."""
         _plan_for_cases(self._base, [(self, request) for request in requests])
-        return {request: self.paths.plans[request] for request in requests}
+        return pick(self.paths.plans, requests)
 
 
 def _plan_for_cases(base: Paths, requests: Collection[tuple[_CasePaths, Request]]) -> None:
@@ -417,7 +409,6 @@ def flow_changes_during(
 def _puts_by_component(
     base: Paths, flows: Mapping[Put, Flow], stream_puts: Mapping[Put, list[Put]]
 ) -> dict[str, set[Put]]:
-    """Map each channel and queue manager to the puts that use it, or whose STREAMQ copies do."""
     copy_flows = base.flows(chain.from_iterable(stream_puts.values()))
     puts: dict[str, set[Put]] = defaultdict(set)
     for put, flow in flows.items():
@@ -443,7 +434,6 @@ def _simple_puts(base: Paths, flows: Mapping[Put, Flow]) -> set[Put]:
 def _in_batches(
     cases: Iterable[tuple[OutageCase, list[Put]]],
 ) -> Iterator[dict[OutageCase, list[Put]]]:
-    """Group the cases that have puts into batches of about `_PAIRS_AT_ONCE` puts."""
     batch: dict[OutageCase, list[Put]] = {}
     for case, puts in cases:
         if puts:

@@ -50,12 +50,9 @@ def _can_be_checked(network: Network, connection: Connection) -> bool:
 
 
 def _closed_entrance(before: Network, after: Network, connection: Connection) -> Obstacle | None:
-    """Return a warning if a change deletes or stops a channel that unknown senders may use."""
     qmgr, channel, dest, _ = connection
-    if qmgr:
-        return None
     old = before.channel(dest, channel)
-    if not old:
+    if qmgr or not old:
         return None
     chltype = old[c.CHLTYPE]
     if after.channel(dest, channel).get(c.CHLTYPE) != chltype:
@@ -93,7 +90,6 @@ def _is_expected(obstacle: Obstacle, *, is_new_channel: bool) -> bool:
 
 
 def _is_stopped(network: Network, connection: Connection) -> bool:
-    """Return whether a channel has a status, and all of its instances are STOPPED."""
     return connection_statuses(network, connection) == {"STOPPED"}
 
 
@@ -122,7 +118,6 @@ def _connections(network: Network, qmgrs: Collection[str]) -> list[Connection]:
 
 
 def _inbound_channels(network: Network, qmgr: str) -> Iterator[str]:
-    """Yield the names of a queue manager's receiver and client channels, without MQ's templates."""
     message_channels = network.snapshot.grouped(MESSAGE_CHANNELS, qmgr, c.CHANNEL)
     for name in sorted({*message_channels, *network.definitions(qmgr, "channel")}):
         is_inbound = network.channel(qmgr, name).get(c.CHLTYPE) in (*RECEIVERS, *CLIENT_CHANNELS)
@@ -132,7 +127,6 @@ def _inbound_channels(network: Network, qmgr: str) -> Iterator[str]:
 
 @cached_per_network
 def _has_outside_members(network: Network, cluster: str) -> bool:
-    """Return whether a cluster has, or probably has, members that were not ingested."""
     rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
     members = {row[c.QMGR] for row in rows}
     # Each lookup scans a table, so fill the cache for all members at once.

@@ -169,7 +169,6 @@ def parse_change(words: str) -> Change:
 
 
 def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | OtherCommand:
-    """Parse and validate a what-if change written in MQSC; DISPLAY and PING are rejected."""
     try:
         if not changes_definitions(text):
             verb, _ = verb_and_object_type(text)
@@ -202,7 +201,6 @@ def _split_on_clause(text: str) -> tuple[str, str]:
 
 
 def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
-    """Parse the what-if change STOP or START CONSUMERS, which simulates a queue's readers."""
     verb, quoted_queue, option = match.groups()
     verb = verb.upper()
     if option.upper() not in ("", "AMQSCLM"):
@@ -215,7 +213,6 @@ def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> Consume
 
 
 def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelCommand:
-    """Parse a what-if STOP or START CHANNEL, and work out the status that it leaves."""
     verb, quoted_channel, parameters = match.groups()
     verb = verb.upper()
     if unknown := _unknown_channel_keyword(parameters):
@@ -252,13 +249,11 @@ def _status_after_stop(parameters: str) -> str:
 
 
 def _suggest_command(text: str) -> str:
-    """Return a "did you mean" for a command's verb and object type, or an empty string."""
     verb_and_type = " ".join(re.findall(r"\w+", text.upper())[:2])
     return _suggest_similar(verb_and_type, _COMMAND_STARTS)
 
 
 def _suggest_attribute(text: str) -> str:
-    """Return a "did you mean" for the first unknown attribute in an MQSC command, or ''."""
     start = re.match(r"\s*(\w+)\s+(\w+)", text)
     if start is None:
         return _suggest_command(text)
@@ -273,6 +268,5 @@ def _suggest_attribute(text: str) -> str:
 
 
 def _suggest_similar(word: str, choices: Sequence[str]) -> str:
-    """Return a "did you mean" with up to three similar choices, or an empty string."""
     near = difflib.get_close_matches(word, choices, n=3, cutoff=0.5)
     return f"; did you mean {' or '.join(near)}?" if near else ""

@@ -20,7 +20,7 @@ from clwl_spark.routing.paths.connections.start import NEGOTIATED, can_start
 from clwl_spark.routing.paths.connections.triggers import trigger_fault
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network, one_of
-from clwl_spark.rows import Row, only_keys
+from clwl_spark.rows import Row, only_keys, pick
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.listeners import as_defined
 from clwl_spark.snapshots.snapshot import Snapshot, every_row, is_in
@@ -60,7 +60,6 @@ def after_restart(network: Network, before: Network, only: Channels | None = Non
 
 
 def _with_switched_queues(network: Network, before: Network, only: Channels | None) -> Snapshot:
-    """Give cluster-sender channels the transmission queues that CLCHNAME and DEFCLXQ select."""
     snapshot = network.snapshot
     switches = _xmitq_switches(network, before, only)
     if not switches:
@@ -142,7 +141,6 @@ def _sender_after_restart(status: Row, network: Network, before: Network) -> Row
 
 
 def _loses_trigger(sender: Row, network: Network, before: Network) -> bool:
-    """Return whether the trigger now starts another channel of a sender's transmission queue."""
     qmgr = sender[c.QMGR]
     xmitq = sender[c.XMITQ] or ""
     channels = [row[c.CHANNEL] for row in network.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, xmitq)]
@@ -173,7 +171,7 @@ def with_restarted_listeners(before: Snapshot, after: Snapshot) -> Snapshot:
         new = new_definitions.get((qmgr, listener[c.LISTENER]))
         if new:
             altered = comparison.differing(old or listener, new)
-            restarted.append(listener | {column: new[column] for column in altered})
+            restarted.append(listener | pick(new, altered))
             continue
         is_deleted = old and (network.is_scripted(qmgr) or network.captured(qmgr, "LISTENER"))
         if not is_deleted:

@@ -7,7 +7,8 @@ from typing import Any, Final
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import effective_value
-from clwl_spark.rows import Row, without_keys, without_nulls
+from clwl_spark.mq.text.lists import among
+from clwl_spark.rows import Row, pick, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import NEW, OLD, RowComparison, RowPair, effective_values
 from clwl_spark.snapshots.snapshot import Condition, Snapshot, any_of, every_row
 from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
@@ -43,12 +44,12 @@ class ChangedRow:
         """Return the changed row's table, key, and old and new values, for JSON output."""
 
         def changed_values(version: Row | None) -> Row | None:
-            return {column: version[column] for column in self.columns} if version else None
+            return pick(version, self.columns) if version else None
 
         row = self.versions[0]
         return {
             "table": self.table,
-            "key": {column: row[column] for column in TABLES[self.table].keys if column in row},
+            "key": pick(row, among(TABLES[self.table].keys, row)),
             "before": changed_values(self.before),
             "after": changed_values(self.after),
         }
@@ -70,7 +71,6 @@ def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> It
 
 
 def _is_derived(snapshot: object, origin: Snapshot) -> bool:
-    """Return whether a snapshot is `origin`, or was made by editing it."""
     while isinstance(snapshot, Snapshot) and snapshot is not origin:
         snapshot = snapshot.source
     return snapshot is origin

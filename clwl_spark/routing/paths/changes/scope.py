@@ -108,10 +108,7 @@ def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -
 
 
 def _wholly_affected_qmgrs(rows: Sequence[ChangedRow], before: Network, after: Network) -> set[str]:
-    """Return the queue managers on which a change can alter any put.
-
-    They start or stop, come or go, or gain or lose their own view or their repositories.
-    """
+    """Return those that start or stop, come or go, or gain or lose their view or repositories."""
     qmgrs = set(before.down ^ after.down)
     qmgrs |= before.defined ^ after.defined
     for table in {row.table for row in rows}.intersection(_VIEWED):
@@ -139,7 +136,6 @@ def puts_through(network: Network, column: str, name: str) -> PutScope:
 def _add_row_to_scope(
     scope: PutScope, change: ChangedRow, row: Row, sides: Sequence[Network]
 ) -> None:
-    """Add the nodes that one version (`row`) of a changed row alters to a scope."""
     table = change.table
     qmgr = row.get(c.QMGR, "")
     is_own = qmgr == row_owner(row)
@@ -169,7 +165,6 @@ def _add_row_to_scope(
 
 
 def _changes_membership(change: ChangedRow) -> bool:
-    """Return whether a CLUSRCVR is added or removed, or its queue manager's QMTYPE changes."""
     is_other_role = len(change.versions) == 1 or c.QMTYPE in change.columns
     return change.table == "cluster_channels" and is_other_role
 
@@ -242,7 +237,6 @@ def _leading_to(nodes: Collection[Node], sides: Sequence[Network]) -> set[Node]:
 
 @cached_per_network
 def _predecessors(network: Network) -> dict[Node, set[Node]]:
-    """Map each node to those from which messages can reach it directly."""
     predecessors = defaultdict(set)
     for source, target in reachability_edges(network):
         if not _is_blank(source) and not _is_blank(target):
@@ -251,7 +245,6 @@ def _predecessors(network: Network) -> dict[Node, set[Node]]:
 
 
 def _is_blank(node: Node) -> bool:
-    """Return whether a node comes from an attribute that is not set, such as a blank DEFXMITQ."""
     _, name = node
     return not name and node != PUBLICATION
 
@@ -264,7 +257,6 @@ def reachability_edges(network: Network) -> Iterator[tuple[Node, Node]]:
 
 
 def _queue_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
-    """Yield where aliases, remote queues, cluster queues and subscriptions send messages."""
     for name, target_type, *targets in snapshot.distinct(
         "queues", (c.QUEUE, c.TARGTYPE, *LEADS_TO)
     ):
@@ -281,7 +273,6 @@ def _queue_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
 
 
 def _qmgr_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
-    """Yield the edges from each queue manager to its DEFXMITQ, and to and from its group."""
     for qmgr, xmitq, group in snapshot.distinct("queue_managers", (c.QMGR, c.DEFXMITQ, c.QSGNAME)):
         yield (AT, qmgr), (NAME, xmitq)
         # The members of a queue-sharing group read each other's rows, and host each other's queues.
@@ -291,7 +282,6 @@ def _qmgr_edges(snapshot: Snapshot) -> Iterator[tuple[Node, Node]]:
 
 
 def _channel_edges(network: Network) -> Iterator[tuple[Node, Node]]:
-    """Yield the edges from each transmission queue to its other end, and to its channels."""
     for (_, xmitq), dest in network.links.items():
         yield (NAME, xmitq), (AT, dest)
     for table in _MESSAGE_CHANNELS:

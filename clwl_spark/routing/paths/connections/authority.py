@@ -49,7 +49,6 @@ class _Grant(NamedTuple):
 
     @property
     def group_permissions(self) -> set[str]:
-        """The needed permissions that at least one group has."""
         return {permission for _, permission in self.groups}
 
     def is_less_than(self, old: "_Grant") -> bool:
@@ -235,7 +234,6 @@ def changed_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstac
 
 
 def _describe_user_change(network: Network, entrance: Entrance) -> str:
-    """Return the words that complete "the channel may now ...", or '' if its user is the same."""
     is_client = is_client_channel(network, entrance.qmgr, entrance.channel)
     for old, new in admitting_changes(network, entrance):
         if old is None:

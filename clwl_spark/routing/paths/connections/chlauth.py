@@ -64,12 +64,10 @@ class _RuleDefinition(NamedTuple):
 
     @property
     def type(self) -> str:
-        """The rule's TYPE, such as ADDRESSMAP."""
         return str(self.row[c.SUBTYPE])
 
     @property
     def profile(self) -> str:
-        """The pattern of the channel names that the rule applies to."""
         return unquote_value(self.attributes["CHLAUTH"])
 
 
@@ -101,7 +99,6 @@ def is_client_channel(network: Network, qmgr: str, channel: str) -> bool:
 
 
 def _rules_for_channel(network: Network, qmgr: str, channel: str) -> list[_RuleDefinition]:
-    """Return the enforced CHLAUTH rules that match a channel's name, in MQ's precedence."""
     rows = network.definitions(qmgr, CHLAUTH).values()
     if not rows or not _is_chlauth_enabled(network, qmgr):
         return []
@@ -115,7 +112,6 @@ def _rules_for_channel(network: Network, qmgr: str, channel: str) -> list[_RuleD
 
 
 def _rule_precedence(rule: _RuleDefinition) -> tuple[object, ...]:
-    """Return the key that sorts CHLAUTH rules in the order in which MQ tries them."""
     # The listener applies BLOCKADDR before it knows the channel's name.
     is_after_listener = rule.type != "BLOCKADDR"
     name_generality = ("*" in rule.profile, profile_generality(rule.profile))
@@ -127,7 +123,6 @@ def _rule_precedence(rule: _RuleDefinition) -> tuple[object, ...]:
 
 
 def _pattern_generality(pattern: str) -> tuple[object, ...]:
-    """Return the key that sorts the patterns of one condition, the most specific first."""
     distinguished_name_parts = pattern.count("=")
     return pattern == "*", -distinguished_name_parts, "*" in pattern, profile_generality(pattern)
 
@@ -192,7 +187,6 @@ def chlauth_key(network: Network, entrance: Entrance) -> Hashable:
 
 
 def _rule_patterns(rule: _Rule) -> dict[str, str]:
-    """Return a CHLAUTH rule's match patterns by keyword, with distinguished names split up."""
     patterns: dict[str, str] = {}
     for keyword, pattern in rule.conditions:
         if not keyword.startswith("SSL"):
@@ -315,7 +309,6 @@ def _blocked_obstacle(
 
 
 def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
-    """Yield a warning if a change enables CHLAUTH, and the snapshot may lack some of the rules."""
     before = network.before
     is_switched_on = (
         before and not _is_chlauth_enabled(before, qmgr) and _is_chlauth_enabled(network, qmgr)
@@ -330,7 +323,6 @@ def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:
 
 
 def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obstacle]:
-    """Yield a warning if a change makes a BLOCKUSER rule block a user that clients may run as."""
     qmgr, channel, _ = entrance
     before = network.before
     if not before or not is_client_channel(before, qmgr, channel):
@@ -348,7 +340,6 @@ def _blocked_user_doubts(network: Network, entrance: Entrance) -> Iterator[Obsta
 
 
 def _blocked_users(network: Network, qmgr: str, channel: str) -> set[str]:
-    """Return the real users that the deciding BLOCKUSER rule of a channel lists."""
     if not _is_chlauth_enabled(network, qmgr):
         return set()
     for rule in _rules_for_channel(network, qmgr, channel):

@@ -96,10 +96,7 @@ def _is_unproven_address(ends: ChannelPair, earlier: ChannelPair) -> bool:
 def _is_unproven_first_address(
     ends: ChannelPair, earlier: ChannelPair, known: set[Address]
 ) -> bool:
-    """Return whether the first channel to a partner calls none of its `known` addresses.
-
-    If none is known, only an address that belongs to another queue manager counts.
-    """
+    # If no address is `known`, only one that belongs to another queue manager counts.
     called = ends.entrance.qmgr
     addresses = set(ends.addresses)
     port_by_host = {address.host: address.port for address in addresses}

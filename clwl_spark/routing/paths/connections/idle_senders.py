@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 
 from clwl_spark.mq import commands
-from clwl_spark.mq.vocabulary import STATUS_TIERS
+from clwl_spark.mq.vocabulary import status_tier
 from clwl_spark.routing.paths.connections.pairs import ChannelPair, parse_addresses
 from clwl_spark.routing.paths.connections.triggers import TriggerFault, trigger_fault
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
@@ -20,7 +20,7 @@ def check_channel_is_started(ends: ChannelPair) -> Iterator[Obstacle]:
     xmitq = ends.sender_or_status.get(c.XMITQ)
     if is_automatic or not xmitq:
         return
-    if any(STATUS_TIERS.get(status, 1) > 1 for status in ends.statuses):
+    if any(status_tier(status) > 1 for status in ends.statuses):
         return  # It has been started or stopped, and its status is reported instead.
 
     fault = None if _waits_for_partner(ends) else trigger_fault(network, qmgr, xmitq, channel)
@@ -59,7 +59,6 @@ def _is_idle(ends: ChannelPair, xmitq: str) -> bool:
 
 
 def _idle_channel_obstacle(ends: ChannelPair, xmitq: str, fault: TriggerFault | None) -> Obstacle:
-    """Build the fault of an idle channel that has messages waiting, or that nothing triggers."""
     network = ends.network
     qmgr, channel, dest, _ = ends.connection
     facts = []
@@ -112,7 +111,6 @@ def check_server_trigger(ends: ChannelPair) -> Iterator[Obstacle]:
 
 
 def _now_needs_manual_start(ends: ChannelPair, fault: TriggerFault) -> bool:
-    """Return whether a change makes a channel without a trigger depend on a manual start."""
     if ends.earlier is None:
         return False
     old = ends.old
@@ -130,7 +128,6 @@ def _now_needs_manual_start(ends: ChannelPair, fault: TriggerFault) -> bool:
 
 
 def _new_channel_needs_trigger(ends: ChannelPair) -> bool:
-    """Return whether a channel that a change creates seems meant to be triggered."""
     if ends.is_replacement:
         return "RUNNING" not in ends.statuses
     network = ends.network

@@ -30,7 +30,6 @@ def list_connections(network: Network, ends: Collection[str] = ()) -> Iterator[C
 
 
 def _cluster_connections(network: Network, wanted: set[str]) -> Iterator[Connection]:
-    """Yield a connection for each CLUSRCVR and manual CLUSSDR with an end in `wanted`."""
     qmgrs = sorted(network.defined)
     owners_by_channel: dict[str, set[str]] = defaultdict(set)
     for receiver in network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, qmgrs):
@@ -48,7 +47,6 @@ def _cluster_connections(network: Network, wanted: set[str]) -> Iterator[Connect
 
 
 def _point_to_point_connections(network: Network) -> Iterator[Connection]:
-    """Yield a connection for each SDR and SVR that has an XMITQ or a CONNAME."""
     for sender in network.snapshot.lookup(MESSAGE_CHANNELS, c.CHLTYPE, ["SDR", "SVR"]):
         qmgr = sender[c.QMGR]
         xmitq = sender[c.XMITQ]
@@ -61,10 +59,7 @@ def _point_to_point_connections(network: Network) -> Iterator[Connection]:
 
 
 def _clussdr_partners(network: Network, sender: Row, owners: set[str]) -> list[str]:
-    """Return which of the `owners` of a CLUSRCVR with its name a manual CLUSSDR connects to.
-
-    The best match in cluster, address and host is chosen, in that order. A tie returns several.
-    """
+    """Return the best match in cluster, address and host, in that order. A tie returns several."""
     if len(owners) <= 1:
         return list(owners)
     channel = sender[c.CHANNEL]

@@ -59,7 +59,6 @@ def _ciphers_conflict(one: str, other: str) -> bool:
 
 
 def _changed_cipher_doubts(old: ChannelPair, new: ChannelPair) -> Iterator[Obstacle]:
-    """Yield a warning for each end whose new SSLCIPH the other end, or its keys, may not suit."""
     ciphers = _ciphers(new)
     receiver_negotiates = None not in ciphers and str(ciphers.receiving).startswith("ANY")
     ends_agree = ciphers.sending == ciphers.receiving or receiver_negotiates
@@ -77,7 +76,6 @@ def _changed_cipher_doubts(old: ChannelPair, new: ChannelPair) -> Iterator[Obsta
 
 
 def _has_certificate(network: Network, qmgr: str, cipher: str) -> bool:
-    """Return whether a queue manager already uses TLS, with the type of key that a cipher needs."""
     needs_ecdsa_key = "ECDSA" in cipher
     for name in network.definitions(qmgr, "channel"):
         used = network.cipher(network.channel(qmgr, name))

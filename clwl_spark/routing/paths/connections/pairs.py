@@ -238,7 +238,6 @@ def starts_with_qmgr(listener: Row) -> bool:
 
 
 def _is_unused_default(listener: Row) -> bool:
-    """Return whether a listener is one of MQ's templates, without a port or a status."""
     is_template = listener[c.LISTENER].startswith("SYSTEM.DEFAULT.")
     return is_template and not listener[c.PORT] and not listener[c.STATUS]
 

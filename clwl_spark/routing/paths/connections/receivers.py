@@ -33,7 +33,6 @@ def check_channel_pair(ends: ChannelPair) -> Iterator[Obstacle]:
 
 
 def _has_no_conname(ends: ChannelPair) -> bool:
-    """Return whether each end that could open the connection is known to have no CONNAME."""
     return all(
         not end[c.CONNAME] and (end[c.CONNAME] is not None or ends.network.is_scripted(end[c.QMGR]))
         for end in (ends.sender, ends.caller)
@@ -56,7 +55,6 @@ def _missing_receiver_obstacles(ends: ChannelPair) -> Iterator[Obstacle]:
 
 
 def _is_evident_partner(ends: ChannelPair) -> bool:
-    """Return whether a sender's XMITQ or CONNAME shows that it leads to the presumed receiver."""
     network = ends.network
     dest = ends.connection.dest
     sender = ends.sender_or_status

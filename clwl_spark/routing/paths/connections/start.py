@@ -88,10 +88,7 @@ _Check = Callable[[ChannelPair], Iterator[Obstacle]]
 
 
 def _run_checks(network: Network, connection: Connection, checks: Sequence[_Check]) -> ChannelCheck:
-    """Run `checks`, CHLAUTH and authority checks on a channel, and return its faults.
-
-    A channel that is RUNNING disproves most faults, except those that a change introduces.
-    """
+    # A channel that is RUNNING disproves most faults, except those that a change introduces.
     earlier = ChannelPair(network.before, connection) if network.before else None
     ends = ChannelPair(network, connection, earlier)
     check = _check_definitions(ends, checks)
@@ -119,7 +116,6 @@ def _run_checks(network: Network, connection: Connection, checks: Sequence[_Chec
 
 
 def _check_definitions(ends: ChannelPair, checks: Sequence[_Check]) -> ChannelCheck:
-    """Run `checks` on a channel's two ends, and then the checks of the receiver's security."""
     obstacles = [obstacle for check in checks for obstacle in check(ends)]
     # A port that is certainly wrong explains the unknown address.
     if any(

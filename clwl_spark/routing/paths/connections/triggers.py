@@ -55,11 +55,9 @@ class _Trigger:
 
     @property
     def has_priority_threshold(self) -> bool:
-        """Whether TRIGMPRI keeps messages of low priority from triggering."""
         return self.attribute("TRIGMPRI", default="0") not in (None, "0")
 
     def faults(self) -> Iterator[TriggerFault]:
-        """Yield the reasons why the trigger does not start the channel, the most basic first."""
         trigger_type = self.attribute("TRIGTYPE", default="FIRST")
         if not self.network.queue(self.qmgr, self.xmitq).get(c.TRIGGERED):
             is_captured = self.network.is_scripted(self.qmgr) or trigger_type is not None
@@ -79,7 +77,6 @@ class _Trigger:
         yield from self._other_channel_faults()
 
     def _other_channel_faults(self) -> Iterator[TriggerFault]:
-        """Yield a fault if TRIGDATA, or the process's USERDATA, names another channel."""
         if process := self.naming_process:
             named = self.network.attribute(self.qmgr, "process", process, "USERDATA")
             setting = f"PROCESS({process}) with {commands.parameter('USERDATA', named or '')}"
@@ -92,7 +89,6 @@ class _Trigger:
             yield TriggerFault(f"has {setting}", is_misnamed=not serves_same_queue)
 
     def doubts(self) -> Iterator[TriggerFault]:
-        """Yield the reasons why the trigger may not start the channel for every message."""
         doubt = partial(TriggerFault, is_certain=False)
         process = self.naming_process
         if process and self.network.is_secret(self.qmgr, "process", process, "USERDATA"):
@@ -106,7 +102,6 @@ class _Trigger:
             yield doubt(f"triggers only from priority {self.attribute('TRIGMPRI')}")
 
     def fix(self, problem: TriggerFault) -> str:
-        """Return the commands that set up MQ's standard trigger, and where to run them."""
         settings = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": self.channel}
         settings |= disposition(self.network.queue(self.qmgr, self.xmitq))
         if "PROCESS(" in problem.text:
@@ -121,5 +116,4 @@ class _Trigger:
 
 
 def _is_disabled(queue: Row) -> bool:
-    """Return whether a queue exists, and has GET(DISABLED) or PUT(DISABLED)."""
     return bool(queue and (queue[c.QGET] or not queue[c.PUT_ENABLED]))
