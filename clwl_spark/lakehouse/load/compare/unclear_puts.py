@@ -127,7 +127,7 @@ def _describe_shared(shared: SharedPuts, names: dict[str, str], why: str) -> str
     replace = f"run `clwl unload {shared.other_id}` first. {_USE_FEED}"
     feed = FeedPeriod.of_load(shared.other_id)
     if feed:
-        replace = f"load them with --feed {feed.feed} and --period"
+        replace = f"load them with --feed {feed.feed!r} and --period"
     return (
         f"{names[shared.load_id]} has puts of {shared.qmgr} "
         f"{_period_text(shared.first, shared.last)}, which an earlier load of "

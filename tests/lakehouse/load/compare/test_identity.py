@@ -115,7 +115,7 @@ def stored_orders(lake):
 def test_puts_without_ids_in_a_covered_time_are_refused_until_they_are_stated(lake, kind):
     supply(lake, "frame", orders(1) + orders(2, second=10), keep_columns="order_id")
     for values in ({}, {"message_id": b"a"}):
-        with pytest.raises(cw.InputError, match="keep-repeated"):
+        with pytest.raises(cw.InputError, match="keep_repeated"):
             supply(lake, kind, orders(3, second=5, **values), f"puts{len(values)}")
     assert stored_orders(lake) == [1, 2]
     supply(lake, kind, orders(3, second=5), keep_columns="order_id", keep_repeated=True)
@@ -192,7 +192,7 @@ def test_spark_finds_repeated_puts_in_dataframes_and_catalog_tables(spark, tmp_p
             **options,
         )
         again = orders(9, message_id=b"a")
-        with pytest.raises(cw.InputError, match="keep-repeated"):
+        with pytest.raises(cw.InputError, match="keep_repeated"):
             supply(lake, "frame", orders(1, message_id=None) + again, **options)
         assert len(supply(lake, "frame", again, **options)) == 1
         assert (stored_orders(lake), doubted(lake)) == ([1, 2], 0)
