@@ -23,7 +23,7 @@ JOIN (
 JOIN (
   SELECT path_id, put_date, sum(messages) AS messages FROM current_counts GROUP BY path_id, put_date
 ) AS n ON n.path_id = p.path_id
--- A path has only hop 0 if its messages were routed without --hops.
+-- A path has only hop 0 if its messages were routed with --hops 0.
 WHERE (p.happens OR p.last_hop = 0) AND p.way IS NOT NULL
   AND NOT coalesce(p.bound, false) AND NOT p.is_rerouted
 GROUP BY p.snapshot_id, n.put_date, p.chosen_on, p.dest_qmgr, p.way

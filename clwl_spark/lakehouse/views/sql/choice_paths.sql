@@ -41,7 +41,7 @@ WITH steps AS (
     ) AS stays_on_gateway,
     delayed_until IS NOT NULL AS is_delayed,
     hop = 0 OR coalesce(happens, false) AS happens,
-    -- Hop 0 repeats hop 1, unless the message was routed without --hops.
+    -- Hop 0 repeats hop 1, unless the message was routed with --hops 0.
     hop = 0 AND max(hop) OVER (PARTITION BY path_id) > 0 AS is_repeat,
     first_value(object_type) OVER whole_path AS object_type,
     first_value(object_name) OVER whole_path AS object_name,

@@ -9,7 +9,7 @@
 -- column object_name: Queue name or topic string that the application used
 -- column object_qmgr: Object queue manager named by the put; blank = none
 -- column disposition: As in final_dispositions, or rejected for an invalid put. It is unknown or
---   refused until `clwl route --hops` has followed the messages
+--   refused until `clwl route` has followed the messages
 -- column is_harm: As in final_dispositions
 -- column has_arrived: As in final_dispositions
 -- column final_qmgr: Queue manager where the messages end; blank = not known

@@ -1,4 +1,4 @@
--- title: How each message ends, as far as `clwl route --hops` has followed it. Other messages
+-- title: How each message ends, as far as `clwl route` has followed it. Other messages
 --   have no row here; the view puts lists them too
 -- row: a message, or one subscriber's copy of a publication
 -- column qmgr: Queue manager where the message was put

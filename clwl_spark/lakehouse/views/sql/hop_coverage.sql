@@ -1,10 +1,10 @@
--- title: How many messages `clwl route --hops` has followed to their end, hour by hour
+-- title: How many messages `clwl route` has followed to their end, hour by hour
 -- row: a snapshot and an hour
 -- column snapshot_id: Snapshot in effect at put_time
 -- column hour: Start of the hour of put_time, in the lake's time zone
 -- column messages: Routed messages, including failed puts; each copy of a publication counts
--- column not_followed: Messages whose later hops are missing, because they were routed without
---   --hops, reached the hop limit, or were rejected at a later hop
+-- column not_followed: Messages whose later hops are missing, because they were routed with
+--   --hops 0, reached the hop limit, or were rejected at a later hop
 -- column whole_paths: True if not_followed is 0
 WITH counted AS (
   -- The put counts as hop 0, which owes a row of hops for each message that has a route.

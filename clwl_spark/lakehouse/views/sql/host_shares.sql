@@ -1,5 +1,5 @@
 -- title: Each host's share of a queue's messages, and why. It reads the counts that
---   `clwl route --hops` stores, so its speed does not depend on the number of messages
+--   `clwl route` stores, so its speed does not depend on the number of messages
 -- row: a queue, a queue manager that chose, a day, a stretch of time in which its choice was the
 --   same, and a host. An idle host has a row too
 -- column object_type: QUEUE or TOPIC

@@ -9,7 +9,7 @@
 -- column object_qmgr: Object queue manager named by the put; blank = none
 -- column dest_qmgr: Destination of the first hop, as reallocated or recorded; null = none, or a
 --   publication with several
--- column disposition: As in final_dispositions. It is unknown until `clwl route --hops` has followed
+-- column disposition: As in final_dispositions. It is unknown until `clwl route` has followed
 --   the message and while its snapshot is quarantined, not_routed before any run,
 --   and rejected for a row of rejected_messages
 -- column final_qmgr: Queue manager where the message ends; null = not known

@@ -17,7 +17,7 @@
 --   a definition
 -- column deciding_rule: Last rule that eliminated a candidate at this hop, ignoring the cluster
 --   rules 0, 1 and 2; "binding" if an earlier message fixed the route; null = none, or unknown
--- column ends: As in hops; null = the path continues. NOT_FOLLOWED = `clwl route --hops` has not
+-- column ends: As in hops; null = the path continues. NOT_FOLLOWED = `clwl route` has not
 --   followed the message, so its later hops are missing
 -- column disposition: As in hops: what becomes of the message, on the hop that decides it
 -- column route_source: recorded or simulated, as in hops

@@ -1,5 +1,5 @@
--- title: How many messages end where and why. It reads the counts that `clwl route --hops` stores,
---   so its speed does not depend on the number of messages. Without --hops, it counts the outcomes.
+-- title: How many messages end where and why. It reads the counts that `clwl route` stores,
+--   so its speed does not depend on the number of messages. After --hops 0, it counts the outcomes.
 --   Rejected puts are not included
 -- row: a group of messages that were put in the same ten minutes, take the same path and end alike
 -- column put_date: Date of the puts in the lake's time zone, whatever the session's is

@@ -1,4 +1,4 @@
--- title: Internal: the outcomes of runs without --hops, which store no counts. clwl's commands
+-- title: Internal: the outcomes of runs with --hops 0, which store no counts. clwl's commands
 --   count them when they read the counts
 -- row: a row of outcomes
 -- column put_date: As in path_counts
