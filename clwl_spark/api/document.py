@@ -121,13 +121,11 @@ class Result(LakeAnswer, Generic[_Value]):
         return self._plain_text(*self._parts())
 
     def _parts(self) -> Sequence[RenderableType]:
-        """Return the result's own text, or else one that is derived from its JSON document."""
         if self._text is not None:
             return self._text
         return list(terminal.document_parts(self.to_json()))
 
     def _keys(self) -> list[str]:
-        """Return the top-level keys of the JSON document; none if it is a list."""
         document = self.value.to_json()
         return (
             [*document, *(["period"] if self._period else [])] if isinstance(document, dict) else []
@@ -162,7 +160,6 @@ class CheckResult(Result[_Value]):
 
 
 def _json_list_as_frame(items: Sequence[Any]) -> "pd.DataFrame":
-    """Convert a JSON list to a pandas DataFrame; items that are not objects go in `value`."""
     rows = [x if isinstance(x, dict) else {"value": x} for x in items]
     names = dict.fromkeys(name for row in rows for name in row)
     return rows_to_pandas(({**names, **row} for row in rows), list(names))

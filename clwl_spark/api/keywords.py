@@ -83,7 +83,6 @@ def with_keywords(text: str, keywords: Keywords) -> str:
 
 
 def _literal(value: str) -> str:
-    """Write an option's value as in Python."""
     if re.fullmatch(r"|-?\d+(\.\d+)?|['\"].*", value):
         return value
     key, equals, item = value.partition("=")

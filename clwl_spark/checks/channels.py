@@ -64,12 +64,10 @@ def worst_channel_status(
 
 
 def _worst_first(status: str) -> tuple[bool, bool, str]:
-    """Sort the statuses of a channel that is down first, and RUNNING last."""
     return status not in DOWN_STATUSES, status == "RUNNING", status
 
 
 def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield the faults in channel definitions, and the channels that are down."""
     network = usage.network
     yield from _obstacle_findings(usage)
     down: dict[tuple[str, str, str], list[Row]] = defaultdict(list)
@@ -85,7 +83,6 @@ def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding for each fault that may stop a channel, such as a wrong port or cipher."""
     network = usage.network
     obstructed: dict[Obstacle, set[Connection]] = defaultdict(set)
     shares: dict[Obstacle, Shares] = defaultdict(list)
@@ -113,7 +110,6 @@ def _obstacle_findings(usage: FlowUsage) -> Iterator[Finding]:
 def _obstacle_finding(
     usage: FlowUsage, obstacle: Obstacle, connections: Sequence[Connection], shares: Shares
 ) -> Finding:
-    """Build the finding for a fault that may stop a channel, with the puts that it affects."""
     network = usage.network
     first = connections[0]
     statuses = {connection: connection_statuses(network, connection) for connection in connections}
@@ -179,7 +175,6 @@ def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> st
 
 
 def _backlog_finding(row: Row) -> Finding:
-    """Return a finding that a channel has messages waiting (XQMSGSA), although it is not down."""
     qmgr = row[c.QMGR]
     channel = row[c.CHANNEL]
     status = row[c.STATUS]
@@ -234,7 +229,6 @@ def status_finding(rows: Sequence[Row], conname: str = "") -> Finding:
 
 
 def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
-    """Build the finding for a channel that is down, rated as harmful if messages wait for it."""
     finding = _describe_down_channel(usage.network, rows)
     chltype = rows[0][c.CHLTYPE]
     backlogs = _backlogs(usage.network, rows)
@@ -255,7 +249,6 @@ def _down_channel_finding(usage: FlowUsage, rows: Sequence[Row]) -> Finding:
 
 
 def _describe_down_channel(network: Network, rows: Sequence[Row]) -> Finding:
-    """Build a channel's `status_finding`, with its address and any batch that is in doubt."""
     first = rows[0]
     qmgr = first[c.QMGR]
     channel = first[c.CHANNEL]
@@ -337,7 +330,6 @@ def listener_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Find
 
 
 def _is_blocked_by(listener: Row, other: Row) -> bool:
-    """Return whether a listener is not running, and another on its port may hold its address."""
     other_runs = other[c.STATUS] or other[c.CONTROL] in ("QMGR", "STARTONLY")
     if listener[c.STATUS] or not other_runs:
         return False

@@ -22,7 +22,6 @@ from clwl_spark.tables import columns as c
 
 
 def stale_cache_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding, on the queue manager that holds it, for each stale cluster record."""
     records = _captured_records(usage.network)
     if not records:
         return
@@ -74,7 +73,6 @@ def _affected_share(record: StaleRecord, hop: Hop) -> float:
 
 
 def _record_finding(usage: FlowUsage, record: StaleRecord, shares: Shares) -> Finding:
-    """Build the finding for a stale record. `shares` are the puts whose choice it affects."""
     network = usage.network
     holder = record.holder
     name = record.name

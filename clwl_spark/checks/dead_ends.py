@@ -48,7 +48,6 @@ def all_endings(flow: Flow) -> dict[Ending, float]:
 
 
 def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield findings for messages that do not reach a reader, and for DEADQ problems."""
     blocked: dict[str, list[AffectedFlow]] = defaultdict(list)
     for ending, finding in _ending_findings(usage):
         yield finding
@@ -60,7 +59,6 @@ def dead_end_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
-    """Group the puts whose messages may not reach a reader by their ending and its root cause."""
     groups: dict[tuple[Ending, Ending], Shares] = defaultdict(list)
     roots: dict[tuple[Ending, int], Ending] = {}
     for put, flow in usage.flows.items():
@@ -75,7 +73,6 @@ def _problem_shares(usage: FlowUsage) -> dict[tuple[Ending, Ending], Shares]:
 
 
 def _ending_findings(usage: FlowUsage) -> Iterator[tuple[Ending, Finding]]:
-    """Yield each expected or routed ending that is a problem, with its finding."""
     unmatched = dict(usage.history.endings)
     for (ending, root), shares in _problem_shares(usage).items():
         # Routed messages can be stored under the root cause or under the symptom.
@@ -167,7 +164,6 @@ def _owner(ending: Ending) -> str:
 
 
 def _is_missing_queue(network: Network, ending: Ending) -> bool:
-    """Return whether a put fails with a reason code on a name that is not defined there."""
     return bool(ending.reason) and not network.queue(_owner(ending), ending.object)
 
 
@@ -230,7 +226,6 @@ def _ending_summary(network: Network, ending: Ending, path: Sequence[Row]) -> st
 def _ending_evidence(
     network: Network, ending: Ending, qmgr: str, name: str, path: Sequence[Row]
 ) -> tuple[Evidence, ...]:
-    """Cite the definitions and status behind an ending whose root cause is `name` on `qmgr`."""
     evidence: list[Evidence] = []
     at_fault = network.queue(_owner(ending), ending.object) or network.queue(qmgr, name)
     for queue in filter(None, (at_fault, *reversed(path))):
@@ -254,7 +249,6 @@ def _type_to_display(ending: Ending) -> str:
 
 
 def _doubt_finding(ending: Ending) -> Finding:
-    """Return a finding that the captured configuration cannot show whether messages arrive."""
     owner = _owner(ending)
     finding = Finding(
         "not-followed",
@@ -293,7 +287,6 @@ def _relate_to_channels(finding: Finding, ending: Ending) -> Finding:
 
 
 def definition_text(queue: Row) -> str:
-    """Format a queue's name, queue manager and routing attributes in MQSC style."""
     columns = (c.CLUSTER, *LEADS_TO, c.CLWLRANK, c.CLWLPRTY)
     values = [
         commands.parameter(column.upper(), queue[column]) for column in columns if queue[column]
@@ -314,7 +307,6 @@ def status_text(status: Row) -> str:
 def dead_letter_queue_findings(
     usage: FlowUsage, row: Row, blocked: Iterable[AffectedFlow]
 ) -> Iterator[Finding]:
-    """Yield a finding if a queue manager's DEADQ is missing or unusable, or holds messages."""
     network = usage.network
     qmgr = row[c.QMGR]
     name = row[c.DEADQ]
@@ -354,7 +346,6 @@ def dead_letter_queue_findings(
 
 
 def _deadq_fix(network: Network, qmgr: str, name: str) -> str:
-    """Return how to fix a DEADQ that is blank, is not defined, or takes no messages."""
     if not name:
         return f"Define a local queue, and run {commands.alter('QMGR', DEADQ=...)}"
     if not network.queue(qmgr, name):

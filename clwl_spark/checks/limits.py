@@ -29,7 +29,6 @@ class Stage(NamedTuple):
 
     @property
     def object_name(self) -> str:
-        """The name by which a finding refers to the object."""
         return self.name or self.qmgr
 
 
@@ -103,7 +102,6 @@ def intended_length(network: Network, flow: Flow) -> int:
 
 
 def allows_long_messages(network: Network) -> bool:
-    """Return whether any queue manager accepts messages that are longer than MQ's default."""
     qmgrs = network.snapshot.names(
         QUEUE_MANAGERS.name, c.QMGR, lambda col: col(c.MAXMSGL) > DEFAULT_LENGTH
     )

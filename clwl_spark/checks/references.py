@@ -70,7 +70,6 @@ def reference_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Fin
 def _object_findings(
     network: Network, row: Row, kind: str, name: str, values: Row
 ) -> Iterator[Finding]:
-    """Check one object's attributes, given as `values` by keyword, that name other objects."""
     qmgr = row[c.QMGR]
     queue = network.queue(qmgr, name) if kind == "queue" else {}
     is_xmitq = queue.get(c.USAGE) == Usage.XMITQ
@@ -198,7 +197,6 @@ def name_conflict_findings(network: Network, qmgrs: Collection[str]) -> Iterator
 
 
 def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Finding]:
-    """Yield a finding for each transmission queue that has messages, but no channel."""
     with_messages = network.snapshot.select(
         QUEUE_STATUS.name, lambda col: is_in(col(c.QMGR), qmgrs) & (col(c.CURDEPTH) > 0)
     )
@@ -224,7 +222,6 @@ def stranded_findings(network: Network, qmgrs: Collection[str]) -> Iterator[Find
 
 
 def _is_unserved_xmitq(network: Network, qmgr: str, name: str) -> bool:
-    """Return whether a queue is a transmission queue that is known to have no channel."""
     if network.queue(qmgr, name).get(c.USAGE) != Usage.XMITQ:
         return False
     hosts = network.snapshot.hosts(qmgr, name)

@@ -70,12 +70,7 @@ def _choose_senders(
     obstructed: Mapping[str, set[str]],
     similar: Mapping[str, list[list[str]]],
 ) -> set[str]:
-    """Choose the queue managers from which to put to one target.
-
-    Args:
-        obstructed: the result of `_obstructed_senders`.
-        similar: the result of `_group_similar_senders`.
-    """
+    """Choose the queue managers from which to put to one target."""
     clusters = {instance.cluster for instance in instances if instance.cluster}
 
     # A host, unless its own put simply lands on a healthy local queue.
@@ -134,7 +129,6 @@ def _senders_by_chlauth_outcome(network: Network, host: str) -> set[str]:
 
 
 def _is_healthy_local_queue(network: Network, qmgr: str, name: str) -> bool:
-    """Return whether a queue is local, put-enabled, not streamed, and has no delivery problem."""
     queue = network.queue(qmgr, name)
     if queue.get(c.QTYPE) != QueueType.QLOCAL or not queue[c.PUT_ENABLED] or queue[c.STREAMQ]:
         return False
@@ -174,7 +168,6 @@ def _similarity_key(network: Network, qmgr: str) -> Hashable:
 
 
 def _has_broken_xmitq(network: Network, qmgr: str) -> bool:
-    """Return whether one of a queue manager's cluster transmission queues is disabled or full."""
     for queue in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr]):
         name = queue[c.QUEUE]
         if queue[c.CLCHNAME] or name.startswith(SYSTEM_CLUSTER_TRANSMIT):

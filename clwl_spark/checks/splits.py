@@ -34,7 +34,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import percent
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, sum_by
 from clwl_spark.tables import columns as c
 
 UNSEEN_SHARE: Final = 0.2
@@ -151,7 +151,6 @@ class Split:
         )
 
     def to_json(self) -> Row:
-        """Return an item of `shares` in `clwl conform --json`."""
         routed = as_shares(self.routed)
         recorded = as_shares(self.recorded)
         return {
@@ -202,11 +201,9 @@ def shares_text(shares: Mapping[str, float]) -> str:
 
 def arrival_shares(flow: Flow) -> dict[str, float]:
     """Return the share of a put's messages that arrives on each queue manager, by the weights."""
-    shares: dict[str, float] = defaultdict(float)
-    for ending, share in flow.endings.items():
-        if ending.has_arrived:
-            shares[ending.qmgr] += share
-    return dict(shares)
+    return sum_by(
+        (ending.qmgr, share) for ending, share in flow.endings.items() if ending.has_arrived
+    )
 
 
 def with_recorded_end(records: DataFrame) -> DataFrame:
@@ -362,7 +359,7 @@ def _testable_groups(splits: Sequence[Split]) -> Iterator[list[Split]]:
     """
     for members in _group_by_shared_channels(splits):
         known = [split for split in members if split.recorded.total() and not split.doubt]
-        known_choices = sum(split.recorded.total() for split in known)
+        known_choices = _total_recorded(known).total()
         doubtful = sum(split.recorded.total() + split.unplaced for split in members if split.doubt)
         has_different_routes = len({split.channels for split in known}) > 1
         if doubtful <= _NOTABLE * known_choices and has_different_routes:
@@ -392,13 +389,7 @@ class _HostTotals(NamedTuple):
 def _compare_totals(
     members: Sequence[Split], roles: Mapping[str, object], threshold: float
 ) -> None:
-    """Test each host's total over all puts that share channels, and mark the puts that differ.
-
-    MQ balances these totals, so they depend much less on the order of puts than a queue's split.
-
-    `roles` has each host's role, and `threshold` is the limit above which a difference is not
-    chance.
-    """
+    """Test each host's total over all puts that share channels, and mark the puts that differ."""
     totals = _host_totals(members)
     deviating = _deviating_hosts(members, totals, roles, threshold)
     # If all totals fit, the order of puts may explain a single put's difference.
@@ -416,7 +407,6 @@ def _compare_totals(
 
 
 def _host_totals(members: Sequence[Split]) -> _HostTotals:
-    """Average the shares of several splits, weighting each by its number of recorded choices."""
     counts = _total_recorded(members)
     total = counts.total()
     routed: dict[str, float] = defaultdict(float)
@@ -465,7 +455,6 @@ def _possible_totals(
 
 
 def _largest_difference(split: Split, hosts: Sequence[str]) -> float:
-    """Return the largest difference between the routed and the recorded share of these hosts."""
     routed = as_shares(split.routed)
     recorded = as_shares(split.recorded)
     return max((abs(routed.get(host, 0) - recorded.get(host, 0)) for host in hosts), default=0)
@@ -581,11 +570,7 @@ def _compare_rotation(
 
 
 def _verdict(split: Split, roles: Mapping[str, object], threshold: float) -> ShareVerdict:
-    """Test whether each recorded share is in its plausible range, or outside it only by chance.
-
-    `roles` has each host's role, and `threshold` is the limit above which a difference is not
-    chance.
-    """
+    """Test whether each recorded share is in its plausible range, or outside it only by chance."""
     ranges = _plausible_ranges(split, roles)
     total = split.recorded.total()
     recorded = as_shares(split.recorded)
@@ -643,7 +628,6 @@ def _range_around(centres: Iterable[float], taken: float) -> tuple[float, float]
 
 
 def _scaled(share: float, factor: float) -> float:
-    """Return a host's share after its weight is multiplied by a factor."""
     return share * factor / (share * factor + 1 - share)
 
 

@@ -110,7 +110,6 @@ def _resolved_name(hop: Hop) -> str:
 
 
 def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
-    """Yield a finding for each attribute that makes these hops avoid an instance."""
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
     for hop, puts in hops:
@@ -118,9 +117,12 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
         is_asked = any(put == usage.asked for put, _ in puts)
         stale = stale_columns(usage.network, hop)
         for host, setting in _starving_settings(hop, is_asked=is_asked).items():
-            if (host, setting.column) in stale or (setting.owner.qmgr, setting.column) in stale:
-                continue  # The stale record is reported instead.
-            if usage.standbys.has(_resolved_name(hop), host):
+            # A stale record is reported instead.
+            is_stale = (host, setting.column) in stale or (
+                setting.owner.qmgr,
+                setting.column,
+            ) in stale
+            if is_stale or usage.standbys.has(_resolved_name(hop), host):
                 continue
             # The host would otherwise get an even share.
             shares[setting] += [(put, share / host_count) for put, share in puts]
@@ -244,7 +246,6 @@ def _starved_instance_finding(network: Network, setting: _Setting, unused_route:
 
 
 def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
-    """Explain a queue's or channel's attribute, and how to give it MQ's default."""
     qmgr, name, is_channel = setting.owner
     keyword = setting.keyword
     if is_channel:
@@ -268,7 +269,6 @@ def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
 
 
 def _reset_command(network: Network, owner: _Owner, keyword: str) -> str:
-    """Return the ALTER that sets a rank or priority to 0, and where to run it."""
     if owner.is_channel:
         command = commands.alter("CHANNEL", owner.name, CHLTYPE="CLUSRCVR", **{keyword: 0})
     else:
@@ -278,7 +278,6 @@ def _reset_command(network: Network, owner: _Owner, keyword: str) -> str:
 
 
 def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
-    """Yield a finding per manual CLUSSDR whose workload attributes its CLUSRCVR overrides."""
     snapshot = usage.network.snapshot
     rows = snapshot.lookup(CLUSTER_SENDERS, c.QMGR, sorted(usage.network.defined))
     # A channel has a row for each of its clusters.
@@ -301,7 +300,6 @@ def _ignored_clussdr_findings(usage: FlowUsage) -> Iterator[Finding]:
 
 
 def _ignored_clussdr_finding(usage: FlowUsage, sender: Row, receiver: Row, ignored: Row) -> Finding:
-    """Build the finding for a CLUSSDR's `ignored` attributes, which belong on the CLUSRCVR."""
     qmgr = sender[c.QMGR]
     channel = sender[c.CHANNEL]
     host = receiver[c.QMGR]
@@ -333,12 +331,10 @@ def _ignored_clussdr_finding(usage: FlowUsage, sender: Row, receiver: Row, ignor
 
 
 def _format_attributes(values: Row) -> str:
-    """Format attribute values as MQSC parameters, such as `CLWLRANK(5) CLWLPRTY(1)`."""
     return " ".join(commands.parameter(column.upper(), value) for column, value in values.items())
 
 
 def _unshared_queue_findings(usage: FlowUsage, name: str, hops: _Hops) -> Iterator[Finding]:
-    """Yield findings for non-clustered queues that have the same name as a cluster queue."""
     snapshot = usage.network.snapshot
     queues = snapshot.lookup(QUEUES, c.QUEUE, [name or ""])
     hosts = {
@@ -423,7 +419,6 @@ def _unshared_instance_finding(row: Row, others: Sequence[Row]) -> Finding:
 
 
 def _stray_queue_finding(row: Row, others: Sequence[Row], status: Row) -> Finding:
-    """Build the finding for a local queue that captures the messages for a cluster queue."""
     finding = _unshared_instance_finding(row, others)
     qmgr = row[c.QMGR]
     name = row[c.QUEUE]

@@ -18,6 +18,7 @@ from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.network import Network
+from clwl_spark.rows import sum_by
 
 Shares = list[tuple[Put, float]]
 """Puts, each with a share of its messages."""
@@ -79,7 +80,6 @@ class FlowUsage:
         )
 
     def _affected_flow(self, put: Put, share: float, ending: Ending | None) -> AffectedFlow:
-        """Convert the affected share of one put into numbers of recorded and estimated messages."""
         # Messages that were put under other snapshots only would have met the fault.
         estimated = self.history.other_times.get(put, 0.0)
         recorded = self.traffic.get(put, 0.0) - estimated
@@ -113,10 +113,7 @@ class FlowUsage:
     @cached_property
     def _recorded(self) -> dict[tuple[str, str, str, str], float]:
         """The number of messages in the recorded traffic, by sender and target."""
-        totals: dict[tuple[str, str, str, str], float] = defaultdict(float)
-        for put, messages in self.traffic.items():
-            totals[put_names(put)] += messages
-        return totals
+        return sum_by((put_names(put), messages) for put, messages in self.traffic.items())
 
     @cached_property
     def flow_hops(self) -> list[tuple[FlowHop, Shares]]:
@@ -130,5 +127,4 @@ class FlowUsage:
 
 
 def impact_if_used(impact: Impact, is_used: object) -> Impact:
-    """Return the given severity if the faulty MQ object is in use, and otherwise UNUSED."""
     return impact if is_used else Impact.UNUSED

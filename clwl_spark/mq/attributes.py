@@ -119,12 +119,10 @@ def _caveat(
 
 
 def _required(*attributes: Attribute) -> tuple[Attribute, ...]:
-    """Return the attributes with their columns marked as mandatory in a stored table."""
     return tuple(replace(x, optional=False) for x in attributes)
 
 
 def _unchecked(attribute: Attribute) -> Attribute:
-    """Return a copy of an MQ attribute's declaration whose column gets no CHECK constraint."""
     return replace(attribute, checked=False)
 
 
@@ -476,7 +474,6 @@ def column_default(table: str, column: str) -> Value:
 
 
 def effective_value(table: str, column: str, value: object) -> object:
-    """Return an MQ attribute's stored value, with null replaced by the default it stands for."""
     attribute = ATTRIBUTES.get(table, {}).get(column)
     return attribute.effective(value) if attribute else value
 

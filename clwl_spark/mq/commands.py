@@ -96,7 +96,6 @@ def define(object_type: str, name: str, *flags: str, **attributes: object) -> st
 
 
 def alter(object_type: str, name: str | None = None, /, **attributes: object) -> str:
-    """Build an ALTER command. ALTER QMGR takes no name."""
     return command("ALTER", object_type, name, **attributes)
 
 

@@ -56,7 +56,6 @@ def ends_in_secret(text: str) -> bool:
 
 
 def _mask_json_field(match: re.Match[str]) -> str:
-    """Return a matched JSON field, with *** for its value if that is a password or the like."""
     return match[1] + MASK if match[3].strip() and is_secret(match[2].upper()) else match[0]
 
 
@@ -86,7 +85,6 @@ def _mask_parameters(text: str) -> tuple[str, bool]:
 
 
 def _is_in_value(start: str) -> bool:
-    """Return whether a prefix of an MQSC command ends inside quotes or parentheses."""
     bare = re.sub(QUOTED, "", start)
     return "'" in bare or bare.count("(") > bare.count(")")
 

@@ -126,17 +126,14 @@ _LEVEL: Final = "OFF LOW MEDIUM HIGH"
 
 
 def _text(length: int) -> Parameter:
-    """Build the syntax rule for an MQSC parameter that takes text of at most this length."""
     return Parameter(length=length)
 
 
 def _number_or_word(numbers: range, words: str) -> Parameter:
-    """Build the syntax rule for an MQSC parameter that takes a number or a word like NOLIMIT."""
     return Parameter(tuple(words.split()), numbers)
 
 
 def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noqa: ANN401
-    """Pair each blank-separated MQSC keyword with a syntax rule that allows `values`."""
     if isinstance(values, range):
         values = Parameter(numbers=values)
     elif not isinstance(values, Parameter):
@@ -145,7 +142,6 @@ def _row(keywords: str, values: _Values = _ANY, **details: Any) -> _Rows:  # noq
 
 
 def _with(rows: _Rows, **details: Any) -> _Rows:  # noqa: ANN401
-    """Return copies of MQSC parameters' syntax rules, each with the fields in `details` changed."""
     return [(x, replace(y, **details)) for x, y in rows]
 
 
@@ -155,7 +151,6 @@ def _read_only(keywords: str) -> _Rows:
 
 
 def _object_options(name: Parameter = _NAME) -> _Rows:
-    """Return the syntax rules for LIKE, REPLACE and IGNSTATE, which all named MQ objects take."""
     return [
         *_row("LIKE", name),  # The pages of some ALTER commands describe it too.
         *_row("REPLACE", _FLAG, verbs="DEFINE"),
@@ -537,7 +532,6 @@ CANNOT_NAME: Final = {
 
 
 def _index_by_command() -> dict[tuple[str, str, str], dict[str, Parameter]]:
-    """Index the syntax rules of MQSC parameters by (verb, object kind, subtype) and keyword."""
     index: dict[tuple[str, str, str], dict[str, Parameter]] = defaultdict(dict)
     for kind, rows in _TABLE.items():
         for keyword, x in rows:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 
 from clwl_spark.errors import first_names
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import Row, group_by, without_nulls
 from clwl_spark.tables import columns as c
 
@@ -137,9 +138,8 @@ def _too_few_detail(spread: _Spread) -> str:
     if not count or count >= spread.members or spread.states == {_NOT_BALANCED_BY_MQ}:
         return ""
     unserved = spread.members - count
-    return (
-        f"{_instances(count)} for {spread.members} members, so at least {unserved} will have none"
-    )
+    instances = counted(count, "instance")
+    return f"{instances} for {spread.members} members, so at least {unserved} will have none"
 
 
 def _unbalanced_detail(spread: _Spread) -> str:
@@ -158,7 +158,7 @@ def _unbalanced_detail(spread: _Spread) -> str:
     if spread.instances and spread.members:
         fewest, remainder = divmod(spread.instances, spread.members)
         each = f"{fewest} to {fewest + 1}" if remainder else str(fewest)
-        total = _instances(spread.instances)
+        total = counted(spread.instances, "instance")
         parts.append(f"an even spread of {total} is {each} on each of {spread.members} members")
     parts += _immovable_reasons(spread.instances, spread.movable, spread.reasons)
     return "; ".join(parts)
@@ -168,13 +168,13 @@ def _cluster_total(
     column: str, summaries: Sequence[Row], by_member: Mapping[str, Row]
 ) -> int | None:
     """Return an application's instance count for the whole cluster; None if it is not displayed."""
-    counted = [row for row in summaries if row[column] is not None]
+    displayed = [row for row in summaries if row[column] is not None]
     # A member reports the cluster's total for a balanced application, and its own for any other.
-    totals = [row[column] for row in counted if row[c.BALANCED] != _NOT_BALANCED_BY_MQ]
+    totals = [row[column] for row in displayed if row[c.BALANCED] != _NOT_BALANCED_BY_MQ]
     if totals:
         return int(max(totals))
-    if counted:
-        return int(sum(row[column] for row in counted))
+    if displayed:
+        return int(sum(row[column] for row in displayed))
     counts = [row[column] for row in by_member.values()]
     return sum(counts) if counts and None not in counts else None
 
@@ -182,16 +182,12 @@ def _cluster_total(
 def _immovable_reasons(
     count: int | None, movable: int | None, reasons: Counter[str]
 ) -> Iterator[str]:
-    """Yield a phrase for each reason why application instances cannot move."""
     for reason, times in sorted(reasons.items()):
         meaning = f"{_REASONS[reason]}, " if reason in _REASONS else ""
-        yield f"{_instances(times)} cannot move ({meaning}IMMREASN {reason})"
+        yield f"{counted(times, 'instance')} cannot move ({meaning}IMMREASN {reason})"
     if not reasons and count and movable is not None and movable < count:
         yield (
-            f"{_instances(count - movable)} cannot move, and DISPLAY APSTATUS TYPE(LOCAL) shows "
-            "why, such as a client that is not reconnectable or is in a transaction"
+            f"{counted(count - movable, 'instance')} cannot move, and DISPLAY APSTATUS "
+            "TYPE(LOCAL) shows why, such as a client that is not reconnectable or is in a "
+            "transaction"
         )
-
-
-def _instances(count: int) -> str:
-    return "1 instance" if count == 1 else f"{count:,} instances"

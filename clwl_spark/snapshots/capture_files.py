@@ -90,7 +90,6 @@ class CaptureFiles:
 
     @classmethod
     def of(cls, sources: Sources, readings: Sequence[FileReading], zone: tzinfo | None) -> Self:
-        """Describe the files that were parsed into `readings`."""
         scanned = _scan(sources, zone)
         # A dump's header names its queue manager. For any other file, only parsing it shows which
         # queue managers it defines.
@@ -151,10 +150,7 @@ class CaptureFiles:
 def _parsed_candidates(
     reading: FileReading, file: DefiningFile | None
 ) -> Iterator[tuple[str, DefiningFile]]:
-    """Yield a file as a possible main file of each queue manager that it defines objects of.
-
-    `reading` is the parsed file, and `file` its description from `_scan`, if there is one.
-    """
+    """Yield a file as a possible main file of each queue manager that it defines objects of."""
     for state in reading.states:
         if file and state.objects:
             objects = state.objects.values()

@@ -108,7 +108,6 @@ def _read_unmodelled_attributes(source: TableSource, snapshot_id: str, table: st
 
 
 def _refusal_caveats(source: TableSource, snapshot_id: str) -> Iterator[Caveat]:
-    """Yield a caveat for each queue manager that refused a DISPLAY or did not answer."""
     unknown: dict[tuple[str, ObjectType | None], list[str]] = {}
     for row in source.in_memory(VIEWS.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist():
         if row[c.WHOLE] is False:

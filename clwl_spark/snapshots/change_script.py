@@ -73,7 +73,6 @@ def change_scripts(current: Tables, target: Tables) -> dict[str, ChangeScript]:
 
 
 def _definitions_by_qmgr(tables: Tables) -> dict[str, dict[str, list[Row]]]:
-    """Group definition rows by queue manager and table, without their snapshot and source."""
     by_qmgr: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     for table in DEFINING_TABLES:
         for row in defined_rows(tables, table):
@@ -140,7 +139,6 @@ def _definition_order(
 def _topics_with_same_string(
     definition: ObjectDefinition, objects: Mapping[_Key, ObjectDefinition]
 ) -> list[_Key]:
-    """Return the other topic objects that have a topic's string; none for other kinds of object."""
     topic_string = definition.row.get(c.TOPICSTR)
     if definition.kind != "topic" or not topic_string:
         return []
@@ -179,7 +177,6 @@ def _add_object_commands(
 def _alter_object(
     script: ChangeScript, old: ObjectDefinition, new: ObjectDefinition, changed: set[str]
 ) -> None:
-    """Append the MQSC that changes an existing object, and note the secrets that it cannot set."""
     if "CLROUTE" in changed and unquote_value(str(old.values.get("CLUSTER", ""))):
         # MQ changes CLROUTE only while the topic is in no cluster.
         script.commands.append(new.command("ALTER", {"CLUSTER": _BLANK}))
@@ -193,7 +190,6 @@ def _alter_object(
 def _add_alter_commands(
     script: ChangeScript, new: ObjectDefinition, changed: set[str], removed_secrets: set[str]
 ) -> None:
-    """Append the MQSC that sets an object's changed attributes, and note the unknown ones."""
     # Only a complete definition shows that a secret is blank, and ALTER QMGR may be partial.
     is_complete = new.is_whole and new.kind != "qmgr"
     wanted = _assumed_values(new) | new.values
@@ -244,7 +240,6 @@ def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
 
 
 def _suspension_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iterator[str]:
-    """Yield SUSPEND or RESUME QMGR for each cluster in which `target` differs."""
     for cluster in sorted(current.suspended.keys() | target.suspended.keys()):
         is_wanted = target.suspended.get(cluster, False)
         if is_wanted != current.suspended.get(cluster, False):
@@ -292,7 +287,6 @@ class _RuleCommand(NamedTuple):
     action: str
 
     def restricts_access(self) -> bool:
-        """Return whether it sets a rule that blocks, or removes one that admits."""
         blocks = self.rule[c.SUBTYPE].startswith("BLOCK") or "NOACCESS" in self.rule[c.ATTRIBUTES]
         return blocks if self.action == "REPLACE" else not blocks
 

@@ -37,7 +37,6 @@ def channel_links(source: TableSource, snapshot_id: str) -> dict[_Xmitq, str]:
 def _partners_by_definition(
     source: TableSource, snapshot: Snapshot, channels: Sequence[Row]
 ) -> dict[_Xmitq, set[str]]:
-    """Map transmission queues to the queue managers with a receiver that matches their sender."""
     senders = _senders_with_receivers(channels)
     ambiguous = {qmgr for _, receivers in senders if len(receivers) > 1 for qmgr in receivers}
     addresses: dict[str, set[str]] = defaultdict(set)
@@ -62,7 +61,6 @@ def _partners_by_definition(
 
 
 def _senders_with_receivers(channels: Sequence[Row]) -> list[tuple[Row, set[str]]]:
-    """Pair each sender channel with the other queue managers that have a receiver of its name."""
     receivers: dict[str, set[str]] = defaultdict(set)
     for channel in channels:
         if channel[c.CHLTYPE] in _RECEIVING:
@@ -73,7 +71,6 @@ def _senders_with_receivers(channels: Sequence[Row]) -> list[tuple[Row, set[str]
 def _partners_by_status(
     source: TableSource, snapshot: Snapshot, channels: Sequence[Row]
 ) -> dict[_Xmitq, set[str]]:
-    """Map transmission queues to the RQMNAME in the status of their sender channels."""
     defined_xmitqs = {
         (row[c.QMGR], row[c.CHANNEL]): row[c.XMITQ] for row in channels if row[c.XMITQ]
     }

@@ -23,6 +23,7 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.read.values import (
     alteration_time,
 )
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.default_view import (
@@ -76,8 +77,7 @@ def move_between_clusters(
         clusters = {row.values[c.CLUSTER] for row in new_rows}
         leaving = [key for key in (*defined, *displayed) if key.cluster not in clusters]
         _leave_clusters(rows, leaving, new_rows)
-        staying = [key for key in defined if key in rows]
-        _join_clusters(rows, staying, new_rows)
+        _join_clusters(rows, among(defined, rows), new_rows)
 
 
 def _leave_clusters(

@@ -132,7 +132,6 @@ class RowComparison:
         return {tuple(row[key] or "" for key in self.keys): row for row in rows.to_pylist()}
 
     def _signed(self, rows: pa.Table, sign: int) -> pa.Table:
-        """Prepare an Arrow table for a diff: fill defaults, and add a sign and row numbers."""
         columns = {key: rows[key] for key in self.keys}
         for name, default in self.columns.items():
             columns[name] = rows[name] if default is None else pc.fill_null(rows[name], default)

@@ -71,7 +71,6 @@ class Inventories:
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str]]:
-        """The (queue manager, object type) for which a dump or DISPLAY lists all objects."""
         captures = self.captures.to_pylist()
         return {(capture[c.QMGR], capture[c.SUBJECT]) for capture in captures if capture[c.WHOLE]}
 
@@ -124,7 +123,6 @@ def note_completeness(
 
 
 def _is_scripted(definition: Definition) -> bool:
-    """Return whether a command defines an object, which DISPLAY output and MQ itself do not."""
     return not definition.shown and not definition.implied
 
 
@@ -165,7 +163,6 @@ def _are_queues_complete(
 def _scripts_define_all_queues(
     states: Sequence[FileState], earlier: Tables, *, merging: bool
 ) -> bool:
-    """Return whether scripts define every known queue, apart from MQ's own."""
     if not merging and any(earlier.values()):
         return False  # A change to a base has only what changes.
     scripted = list(filter(_is_scripted, all_definitions(states)))

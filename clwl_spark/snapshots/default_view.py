@@ -241,7 +241,6 @@ class ViewMerge:
             self._mark_cached(key, taken if self.merging or key in self.stated else {})
 
     def _values_to_take(self, key: RowKey, displayed: Row, *, is_newly_displayed: bool) -> Row:
-        """Select the values that full repositories display and that an object's definition gets."""
         definition = self.rows[key]
         taken = {}
         if self.merging or is_newly_displayed:
@@ -286,7 +285,6 @@ class ViewMerge:
         return assigned
 
     def _merge_attributes(self, key: RowKey, views: Sequence[RowKey]) -> Row:
-        """Merge full repositories' rows of an object (first non-null wins), noting conflicts."""
         rows = [self.rows[view] for view in views]
         merged = {}
         differing = []
@@ -382,7 +380,6 @@ class ViewMerge:
         return by_inquiry, of_channels
 
     def _inquiry(self, key: RowKey) -> _Inquiry:
-        """Return the inquiry that a full repository would answer with this cluster object."""
         return _Inquiry(key.table, self.rows[key].get(_LOOKED_UP_BY[key.table]))
 
 

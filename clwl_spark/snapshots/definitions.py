@@ -15,7 +15,7 @@ from clwl_spark.mq.read.base import repository_clusters
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import CHLAUTH
-from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
+from clwl_spark.rows import Row, group_by, without_empty, without_keys, without_nulls
 from clwl_spark.snapshots.qmgr_rows import defined_rows
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
@@ -100,7 +100,6 @@ class ObjectDefinition:
 
     @property
     def object_type(self) -> str:
-        """The object's type keyword in an MQSC command, such as QLOCAL or CHANNEL."""
         return self.subtype if self.kind == "queue" else self.kind.upper()
 
     @property
@@ -187,7 +186,6 @@ class QmgrDefinitions:
         self.objects.sort(key=lambda definition: KIND_ORDER.index(definition.kind))
 
     def _add_remaining_channels(self) -> None:
-        """Add the channels that have a row only in `definitions`."""
         added = {definition.name for definition in self.objects if definition.kind == "channel"}
         for (kind, name), row in self._stored.items():
             chltype = row.get(c.SUBTYPE)
@@ -198,7 +196,6 @@ class QmgrDefinitions:
                     channel.is_whole = False
 
     def _add_object(self, kind: str, subtype: str, name: str, row: Row) -> ObjectDefinition:
-        """Start an MQ object's definition from its raw MQSC attributes; add it and return it."""
         stored = self._stored.get((kind, name), {})
         if stored.get(c.SUBTYPE) not in (None, "", subtype):
             stored = {}  # That is another object of the same name.
@@ -213,7 +210,6 @@ class QmgrDefinitions:
         return definition
 
     def _add_rows(self, table: str, rows: Sequence[Row]) -> None:
-        """Rebuild and add an MQ object's definition from its rows, one for each of its clusters."""
         row = rows[0]
         object_table = OBJECT_TABLES[table]
         kind = object_table.kind
@@ -240,7 +236,6 @@ class QmgrDefinitions:
     def _set_attributes(
         self, definition: ObjectDefinition, table: str, rows: Sequence[Row]
     ) -> None:
-        """Copy an object's columns into its definition, and record those that MQSC cannot set."""
         settable = syntax.keywords(definition.kind, "DEFINE ALTER", definition.subtype)
         for column, attribute in ATTRIBUTES[table].items():
             keyword = attribute.keyword
@@ -301,7 +296,6 @@ class QmgrDefinitions:
             definition.values[namelist_keyword] = self._substitute_namelist(clusters)
 
     def _substitute_namelist(self, clusters: set[str]) -> str:
-        """Add a namelist of these clusters in place of an unknown one, and return its name."""
         members = ",".join(map(quote_value, sorted(clusters)))
         name = f"CLUSTERS.{zlib.crc32(members.encode()):08X}"
         if name not in self._namelists:
@@ -312,7 +306,6 @@ class QmgrDefinitions:
         return name
 
     def _set_repositories(self, qmgr: str, receivers: Sequence[Row]) -> None:
-        """Set the queue manager's REPOS or REPOSNL from the QMTYPE of its CLUSRCVRs."""
         clusters = repository_clusters(receivers)
         if not clusters:
             return
@@ -321,7 +314,6 @@ class QmgrDefinitions:
         self._set_clusters(definition, "REPOS", "REPOSNL", clusters)
 
     def _read_suspensions(self, receivers: Sequence[Row]) -> dict[str, bool]:
-        """Return SUSPEND by cluster, and record the CLUSRCVRs that disagree with their cluster."""
         repository_for = repository_clusters(receivers)
         suspended: dict[str, bool | None] = {}
         why = "MQSC sets one value for all of a queue manager's channels in a cluster"
@@ -343,12 +335,13 @@ def _definition_rows(tables: Tables, table: str) -> list[Row]:
 
 def _group_by_definition(table: str, rows: Iterable[Row]) -> Iterable[list[Row]]:
     """Group the rows that differ only in their cluster. A topic cannot have several clusters."""
-    groups: dict[object, list[Row]] = {}
-    for row in rows:
+
+    def definition(row: Row) -> object:
         stated = frozenset(without_nulls(without_keys(row, _NOT_OF_DEFINITION)).items())
         cluster = row[c.CLUSTER] if table == "topics" else bool(row.get(c.CLUSTER))
-        groups.setdefault((cluster, stated), []).append(row)
-    return groups.values()
+        return cluster, stated
+
+    return group_by(rows, definition).values()
 
 
 DEFINING_TABLES: Final = (*OBJECT_TABLES, "definitions", "authorities")

@@ -51,7 +51,6 @@ class SnapshotDiff:
         return counts
 
     def to_json(self) -> dict[str, Any]:
-        """Return the document that `clwl diff --json` prints."""
         return {
             "from": self.before,
             "to": self.after,
@@ -61,7 +60,6 @@ class SnapshotDiff:
 
 
 def compare_snapshots(source: TableSource, before: str, after: str) -> SnapshotDiff:
-    """Compare two snapshots and collect the changes. Use `diff_frame` if there may be many."""
     table_position = array_position(F.array(*map(F.lit, CONFIGURATION_TABLES)), F.col(TABLE))
     ordered = diff_frame(source, before, after).orderBy(
         table_position, F.map_values(KEY), ATTRIBUTE
@@ -133,7 +131,6 @@ def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> Da
 
 
 def _no_attribute_cell(attributes: Sequence[str]) -> Column:
-    """Build the diff struct that reports an added or removed row with only null attributes."""
     is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
     reported = other_than(attributes, c.QUEUES_COMPLETE)
     values = [F.col(f"{side}.{name}").cast("string") for side in (OLD, NEW) for name in reported]
@@ -141,7 +138,6 @@ def _no_attribute_cell(attributes: Sequence[str]) -> Column:
 
 
 def _attribute_cell(table: str, name: str) -> Column:
-    """Build a diff struct with an attribute's old and new value, and whether to report it."""
     old = F.col(f"{OLD}.{name}")
     new = F.col(f"{NEW}.{name}")
     is_in_both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
@@ -175,7 +171,6 @@ def _with_typed_values(change: dict[str, Any]) -> dict[str, Any]:
 
 
 def _parse_value(text: str | None, column_type: str) -> object:
-    """Convert text back to a value of a column type: string, Boolean or integer."""
     if text is None or column_type == "string":
         return text
     return text == "true" if column_type == "boolean" else int(text)

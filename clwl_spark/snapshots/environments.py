@@ -87,7 +87,6 @@ def check_one_environment(readings: Sequence[FileReading], environments: Mapping
 
 
 def _qmgrs_and_clusters(reading: FileReading) -> Iterator[str]:
-    """Yield a label, such as `cluster SALES`, for a file's queue managers and their clusters."""
     for qmgr in reading.qmgrs:
         yield f"queue manager {qmgr}"
     for receiver in with_subtype(file_objects(reading), "CLUSRCVR"):

@@ -110,7 +110,6 @@ def _emptying_on_error(folder: Path | None) -> Iterator[None]:
 
 
 def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    """Generate the MQSC export of each queue manager in the batches; runs in `mapInPandas`."""
     for batch in batches:
         records = [
             _generate_qmgr_files(qmgr, rows)
@@ -120,7 +119,6 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
 
 
 def _generate_qmgr_files(qmgr: str, rows: Collection[Mapping[str, str]]) -> tuple[object, ...]:
-    """Generate a queue manager's row of `_FILES_SCHEMA` from its `rows_as_json`."""
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
     _fill_defaults(qmgr, tables)
     contents, left_out = qmgr_file_contents(qmgr, tables)

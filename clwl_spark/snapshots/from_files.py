@@ -29,7 +29,6 @@ class Files:
     ignore: Sequence[str] = ()
 
     def sources(self) -> Sources:
-        """List the MQ definition files under the paths. Raise `IngestError` if there are none."""
         found = find_definition_sources(self.paths, self.observer, self.encoding)
         return replace(found, members=parse_members(self.member))
 

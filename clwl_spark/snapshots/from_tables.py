@@ -92,7 +92,6 @@ def _stem(path: Path) -> str:
 
 
 def _table_name(file: Path, paths: Sequence[Path]) -> str:
-    """Return the name of a file, or else of the nearest folder that is named after a table."""
     names = []
     for path in (file, *file.parents):
         names.append(_stem(path))
@@ -247,7 +246,6 @@ def _read_csv(file: Path, encoding: str | None, mapped: set[str]) -> pa.Table:
 
 
 def _columns_by_name(rows: pa.Table, file: Path, mapped: set[str]) -> dict[str, pa.ChunkedArray]:
-    """Return the columns by lower-case name, with those of folders such as `qmgr=QM1`."""
     from clwl_spark.snapshots.table_columns import labels_by_name  # noqa: PLC0415
 
     labels = labels_by_name(source_name(file), rows.column_names)

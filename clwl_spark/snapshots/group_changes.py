@@ -91,7 +91,6 @@ def _spare_private_queues(
 
 
 def _deletes(state: FileState, key: Key) -> bool:
-    """Return whether a file deletes an object that it does not define."""
     return any(
         command.verb == "DELETE" and (command.kind, command.name) == key
         for _, command in parsed_commands(state.open)
@@ -120,7 +119,6 @@ def captures_with_deleted_copies(before: Tables, after: Tables) -> pa.Table:
 
 
 def _copy_subjects(tables: Tables) -> set[tuple[str, str]]:
-    """Return (member, subject in `captures`) for each copy of a group's definition."""
     return {(copy.qmgr, copy_subject(copy.kind, copy.name)) for copy in _groups_of(tables).copies}
 
 
@@ -182,7 +180,6 @@ def _is_of_group(attributes: Attributes, *, is_shown: bool = False) -> bool:
 
 
 def _depths(state: FileState) -> Iterator[tuple[str, DisplayObject]]:
-    """Yield each queue whose CURDEPTH a file shows, with a status that has only that."""
     for status in state.views:
         depth = status.attributes.get("CURDEPTH")
         if status.kind == "qstatus" and depth:

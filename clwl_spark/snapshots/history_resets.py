@@ -61,7 +61,6 @@ class SnapshotDifferences:
         self._rows: dict[str, DataFrame] = {}
 
     def rows(self, table: str) -> DataFrame:
-        """Return the rows of a configuration table that differ between consecutive snapshots."""
         if table not in self._rows:
             rows: DataFrame = getattr(self.topology, table)
             content = other_than(rows.columns, c.SNAPSHOT_ID)

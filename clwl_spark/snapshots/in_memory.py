@@ -52,7 +52,6 @@ class EarlierSnapshots(NamedTuple):
 
 
 def check_snapshot_name(name: str) -> None:
-    """Raise `UsageError` if the name is blank."""
     if not name.strip():
         raise UsageError("the snapshot name is blank; specify a name, such as monday")
 
@@ -119,7 +118,6 @@ def describe_dumps(files: Files) -> CaptureFiles:
 def _default_name(
     tables: Tables, valid_from: datetime | None, earlier: EarlierSnapshots | None
 ) -> str:
-    """Name a snapshot by its content, and also by its start if an earlier one has that content."""
     name = _content_hash(tables)
     is_taken = earlier is not None and name in earlier.names
     if valid_from is None or not is_taken:
@@ -170,7 +168,6 @@ def _append_to_earlier(
 
 
 def _as_whole_snapshots(snapshots: pa.Table) -> pa.Table:
-    """Clear `changed_tables`: a lake may store only a snapshot's changes, but memory has it all."""
     position = snapshots.column_names.index(c.CHANGED_TABLES)
     field = snapshots.field(position)
     return snapshots.set_column(position, field, pa.nulls(snapshots.num_rows, field.type))

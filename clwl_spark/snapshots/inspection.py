@@ -233,7 +233,6 @@ def _summarize_changes(
 
 
 def _summarize_new_rows(table: Table, frame: DataFrame, snapshot_ids: Sequence[str]) -> DataFrame:
-    """Return the result of `_summarize_changes` for rows that have no stored version."""
     keys = list(table.keys or frame.columns)
     by_key = frame.groupBy(*keys).agg(
         F.count(F.lit(1)).alias("new"),
@@ -272,7 +271,6 @@ def _stored_rows(source: TableSource, table: Table, snapshot_ids: Sequence[str])
 
 
 def _select_uncast(columns: Sequence[TableColumn], frame: DataFrame) -> list[Column]:
-    """Select a table's columns without casting, except timestamps. Missing ones are null."""
     present = set(frame.columns)
     selected = []
     for column in columns:

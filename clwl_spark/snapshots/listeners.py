@@ -52,7 +52,6 @@ def record_definitions(rows: Mapping[RowKey, Row], stated: Iterable[SourcedRow])
 
 
 def _defined_values(stated: Iterable[SourcedRow]) -> dict[tuple[str, str], Row]:
-    """Return the latest defined PORT, IPADDR and CONTROL, by queue manager and listener."""
     listeners: dict[tuple[str, str], Row] = {}
     for row in stated:
         if row.table == LISTENERS.name and not row.knows(c.STATUS):

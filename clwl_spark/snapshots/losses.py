@@ -62,19 +62,16 @@ def find_losses(before: ReadTable, after: ReadTable) -> pa.Table:
 
 
 def _count_definitions(rows: pa.Table) -> int:
-    """Count a table's rows, without the views of single queue managers, whose caches expire."""
     if c.OBSERVER in rows.column_names:
         rows = rows.select([c.OBSERVER]).filter(pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
     return int(rows.num_rows)
 
 
 def _with_receivers(table: ReadTable) -> set[str]:
-    """Return the queue managers with a CLUSRCVR that is defined, not only cached by others."""
     channels = table(CLUSTER_CHANNELS.name)
     is_cached = pc.ends_with(channels[c.SOURCE].fill_null(""), pattern=SHOWS_IT)
     return distinct(channels.filter(pc.invert(is_cached)), c.QMGR, observer=DEFAULT_OBSERVER)
 
 
 def _with_status(table: ReadTable) -> set[str]:
-    """Return the queue managers whose DISPLAY CHSTATUS was captured completely."""
     return distinct(table(CAPTURES.name), c.QMGR, subject="CHSTATUS", whole=True)

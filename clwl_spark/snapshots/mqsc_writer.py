@@ -102,7 +102,6 @@ def display_output(qmgr: str, rows: Mapping[str, Sequence[Row]]) -> tuple[str, l
 def _cluster_object_records(
     table: str, rows: Sequence[Row], left_out: list[Omission]
 ) -> list[_Record]:
-    """Build the records of cluster queues or topics; append what they omit to `left_out`."""
     records = []
     for row in rows:
         if not row[c.CLUSTER]:
@@ -117,7 +116,6 @@ def _cluster_object_records(
 
 
 def _status_records(visible: Mapping[str, Sequence[Row]]) -> Iterator[_Record]:
-    """Yield the status of channels, listeners, queues and applications, and the subscriptions."""
     for table in _DISPLAY_ONLY_TABLES:
         for row in visible.get(table, []):
             if table == "listeners" and not row.get(c.STATUS):
@@ -161,7 +159,6 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
 
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
-    """Return a row's key without the queue manager that displayed it."""
     return tuple(map(row.get, other_than(KEYS[table], c.OBSERVER)))
 
 
@@ -175,7 +172,6 @@ def _with_defaults(table: str, row: Row, defined: Row) -> Row:
 
 
 def _cluster_channel_record(qmgr: str, row: Row) -> _Record:
-    """Build the DISPLAY CLUSQMGR record of a cluster channel that a queue manager sees."""
     deftype = "CLUSRCVR" if row[c.QMGR] == qmgr else "CLUSSDRA"
     pairs = [
         *_clusqmgr_header(row[c.QMGR], row[c.CHANNEL], row[c.CLUSTER], deftype),
@@ -220,12 +216,10 @@ def _value_or_default(row: Row, column: str) -> object:
 
 
 def _clusqmgr_header(qmgr: str, channel: str, cluster: str, deftype: str) -> Pairs:
-    """Return the (keyword, value) pairs that begin a DISPLAY CLUSQMGR record."""
     return [("CLUSQMGR", qmgr), ("CHANNEL", channel), ("CLUSTER", cluster), ("DEFTYPE", deftype)]
 
 
 def _cluster_object_record(table: str, row: Row) -> Pairs:
-    """Build the DISPLAY QCLUSTER or TCLUSTER attributes of a cluster queue or topic."""
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
     else:
@@ -249,7 +243,6 @@ def _cluster_type(row: Row) -> Pairs:
 
 
 def _status_names(table: str, row: Row) -> Pairs:
-    """Return the attributes that identify a displayed status or subscription."""
     pairs = [(keyword, row[column]) for keyword, column in _DISPLAY_ONLY_TABLES[table].items()]
     if table == "queue_status":
         pairs.append(("TYPE", "QUEUE"))
@@ -259,7 +252,6 @@ def _status_names(table: str, row: Row) -> Pairs:
 
 
 def _display_attributes(row: Row, keywords: Mapping[str, str]) -> Pairs:
-    """Return a row's non-null attributes as (keyword, value), given the keyword of each column."""
     return [
         (keyword, display_value(column, row[column]))
         for column, keyword in keywords.items()
@@ -344,7 +336,6 @@ def _definitions_by_file(definitions: Sequence[ObjectDefinition]) -> list[list[s
 
 
 def _suspension_and_security_commands(defined: QmgrDefinitions) -> Iterator[str]:
-    """Yield a queue manager's SUSPEND, RESUME, SET AUTHREC and SET CHLAUTH commands."""
     for cluster, is_suspended in defined.suspended.items():
         yield commands.suspend(cluster) if is_suspended else commands.resume(cluster)
     for record in defined.authorities:
@@ -355,7 +346,6 @@ def _suspension_and_security_commands(defined: QmgrDefinitions) -> Iterator[str]
 
 
 def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:
-    """Yield an object's DEFINE or ALTER command, after comments with metadata for ingest."""
     row = definition.row
     if stamp := timestamp_attributes(row, "ALT"):
         yield "* " + " ".join(f"{keyword}({value})" for keyword, value in stamp)

@@ -68,7 +68,6 @@ def _objects_with_unknown_namelist(
 
 
 def _linked_namelists(base: FileState, states: Sequence[FileState]) -> set[str]:
-    """Return the namelists that the snapshot stores, or that the files refer to."""
     names = set(by_name(definitions_of([base], "namelist")))
     for state in states:
         commands = [command for _, command in parsed_commands(state.open)]
@@ -80,7 +79,6 @@ def _linked_namelists(base: FileState, states: Sequence[FileState]) -> set[str]:
 
 
 def _object_clusters(definition: Definition, base: FileState) -> set[str]:
-    """Return the clusters that an object names, directly or through a namelist in `base`."""
     clusters: set[str] = set()
     for keyword in ("CLUSTER", "REPOS", *_NAMELIST_KEYWORDS):
         value = definition.attributes.get(keyword, "")

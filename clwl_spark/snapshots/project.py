@@ -42,12 +42,10 @@ class Entry:
     skip: bool | None = None
 
     def matches(self, file: PurePath) -> bool:
-        """Return whether this setting's path pattern matches a file or one of its folders."""
         names = map(PurePath.as_posix, (file, *file.parents))
         return any(name == self.path or fnmatchcase(name, self.path) for name in names)
 
     def overridden_by(self, later: "Entry") -> "Entry":
-        """Combine these settings with a later entry's, which win where it has them."""
         return Entry(
             path=later.path,
             qmgrs=later.qmgrs or self.qmgrs,
@@ -66,7 +64,6 @@ class Project:
     values_files: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
 
     def has(self, file: str) -> bool:
-        """Return whether a file is below the project's folder."""
         return _comparable_path(file).is_relative_to(_comparable_path(self.root))
 
     def relative(self, file: str) -> PurePath:
@@ -172,7 +169,6 @@ def load_project(root: Path, *, needs_values: bool = False) -> Project:
 
 
 def _parse_entry(item: object, location: str) -> Entry:
-    """Parse and validate one item of `.clwl-project.yml`. `location` names it in errors."""
     if not isinstance(item, dict) or not isinstance(item.get("path"), str) or not item["path"]:
         raise InputError(f"{location} needs a path, which is a file, a folder or a pattern")
     if unknown := other_than(item, *_KEYS):
@@ -207,7 +203,6 @@ def _parse_values(values: object, location: str) -> Mapping[str, str] | str:
 
 
 def _as_list(value: object) -> list[Any]:
-    """Return a list as it is, wrap a single value, and turn an empty one into no values."""
     if isinstance(value, list):
         return value
     return [value] if value else []
@@ -268,7 +263,6 @@ def why_skipped(file: Path, folder: Path, project: Project) -> str:
 
 
 def _defines_backout_queue(file: Path) -> bool:
-    """Return whether an MQSC file defines a QLOCAL named like a backout queue, or is unreadable."""
     try:
         with file.open("rb") as stream:
             return _BACKOUT_QUEUE.search(stream.read(1 << 20)) is not None

@@ -23,6 +23,7 @@ from clwl_spark.mq.read.owners import (
     other_qmgr_in,
 )
 from clwl_spark.mq.read.texts import FileReading, parse_file
+from clwl_spark.mq.text.lists import only_name
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.project import PROJECT_FILE, Project, absolute_path
 from clwl_spark.spark.filesystem.locations import is_store, source_name
@@ -40,18 +41,15 @@ class _Proposal:
     qmgr: str = ""
 
     def overlaps(self, other: "_Proposal") -> bool:
-        """Return whether both groups of MQSC files define an object of the same name."""
         return any(
             defined_in(ours).keys() & defined_in(theirs).keys()
             for ours, theirs in product(self.files, other.files)
         )
 
     def is_peer(self, other: "_Proposal") -> bool:
-        """Return whether two groups of files seem to be queue managers that talk to each other."""
         return any(starmap(are_peers, product(self.files, other.files)))
 
     def belongs_with(self, other: "_Proposal") -> bool:
-        """Return whether two groups of files seem to be parts of one queue manager."""
         is_alike = (self.folder, self.qmgr) == (other.folder, other.qmgr)
         return is_alike and not self.is_peer(other) and not self.overlaps(other)
 
@@ -111,8 +109,7 @@ def _group_files(owners: Owners, files: Collection[str], default: str) -> list[_
 
 def propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[str, str]]:
     """Guess each MQSC file's queue manager, and an environment if folders repeat its objects."""
-    declared = sorted(owners.declared_names())
-    default = declared[0] if len(declared) == 1 else ""
+    default = only_name(owners.declared_names())
     proposals = _group_files(owners, files, default)
     _label_by_folder(proposals)
     # A group without a queue manager gets its label if it has a peer, and else the default.
@@ -138,7 +135,6 @@ def propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[st
 
 
 def _label_by_folder(proposals: Sequence[_Proposal]) -> None:
-    """Label each group by its folders, and also by its file if the folder has several groups."""
     folders = [str(absolute_path(proposal.folder)) for proposal in proposals]
     top = Path(os.path.commonpath(folders or ["/"]))
     groups_per_folder = Counter(proposal.folder for proposal in proposals)
@@ -162,7 +158,6 @@ def _guess_qmgr_name(owners: Owners, script: FileReading, default: str) -> str:
     guesses = [owners.name_from_senders(script)]
     guesses += sorted(name for name in owners.declared_names() if name.upper() in words_in_path)
     guesses.append(name_in_channels(file_objects(script)))
-    if len(deployed_nearby) == 1:
-        guesses += deployed_nearby
+    guesses.append(only_name(deployed_nearby))
     guesses.append(other_qmgr_in(script.source, default))
     return next(filter(is_qmgr_name, guesses), "")

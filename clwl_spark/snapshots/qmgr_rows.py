@@ -184,7 +184,6 @@ def is_self_display(row: Mapping[str, Any]) -> bool:
 
 
 def defined_rows(tables: Tables, table: str) -> list[Row]:
-    """Return a table's rows that are definitions, and not from a cluster cache's DISPLAY."""
     return [row for row in tables.get(table, ()) if not is_displayed(row)]
 
 

@@ -111,7 +111,6 @@ class UpdatedRows:
     stated_keys: set[RowKey] = field(default_factory=set)
 
     def count(self, table: str) -> None:
-        """Add one to the number of rows that the input files supplied for a table."""
         self.given[table] = self.given.get(table, 0) + 1
         self.used |= table not in UNCOUNTED
 
@@ -324,7 +323,6 @@ def _run_files_on_base(base: FileState, states: Sequence[FileState]) -> _Command
 
 
 def _command_locations(states: Sequence[FileState]) -> _Locations:
-    """Map each (kind, name) that MQSC files change but do not define to its `file:line`."""
     locations: dict[tuple[str, ...], str] = {}
     for state in states:
         for (_keyword, name), (_is_suspended, line) in state.suspensions.items():
@@ -340,7 +338,6 @@ def _apply_commands(
     after: Mapping[RowKey, SourcedRow],
     locations: _Locations,
 ) -> None:
-    """Apply the effects of MQSC commands, such as ALTER and DELETE, to snapshot rows in place."""
     in_any_cluster = {
         key.without_cluster: updated.rows[key] for key in before if key in updated.rows
     }
@@ -412,7 +409,6 @@ def _apply_commands_to_display(
 
 
 def _changed_values(before: SourcedRow | None, after: SourcedRow) -> Row:
-    """Return the columns of `after` that differ from `before`; all if there was no row."""
     old = {} if before is None else before.values
     return {
         column: value
@@ -483,7 +479,9 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: RowKey, values: Row) 
         values = overlay_definition_rows(old, values)
     columns = _stated_columns(row, values)
     stated = values if columns is None else only_keys(values, columns)
-    location = _new_source(row, values)
+    location = f"{row.file}:{row.line}"
+    if not row.knows(c.CLUSTER) and values.get(c.CLUSTER) == "":
+        location += NOT_PLACED
     if old is None:
         origin = {c.SOURCE: location + row.filtered, c.ALTERED: row.stamp or None}
         updated.rows[key] = values | origin
@@ -499,13 +497,6 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: RowKey, values: Row) 
     source = with_cached_columns(source, cached_columns(retained) - stated.keys())
     updated.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
     return stated
-
-
-def _new_source(row: SourcedRow, values: Row) -> str:
-    """Return an ingested row's `file:line`, with a suffix if its object's cluster is unknown."""
-    location = f"{row.file}:{row.line}"
-    is_cluster_known = row.knows(c.CLUSTER) or values.get(c.CLUSTER) != ""
-    return location if is_cluster_known else location + NOT_PLACED
 
 
 def _unchanged_source(old: Row, stated: Row) -> str | None:

@@ -256,7 +256,6 @@ def _apply_files(
 
 
 def _rows_by_owner(tables: Tables) -> dict[str, dict[str, list[Row]]]:
-    """Convert Arrow tables to dicts without `snapshot_id`, by queue manager and then by table."""
     by_owner: dict[str, dict[str, list[Row]]] = defaultdict(lambda: defaultdict(list))
     for name, table in tables.items():
         rows = table.drop_columns(c.SNAPSHOT_ID).to_pylist()
@@ -288,7 +287,6 @@ def _has_displayed_rows(rows: pa.Table) -> bool:
 
 
 def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:
-    """Count the rows added, removed and changed in each table that differs between snapshots."""
     changes = {}
     for table in among(_COUNTED, after):
         pairs = effective_values(table, counts=True).pairs(before[table], after[table])
@@ -319,7 +317,6 @@ def as_table(table: str, rows: Iterable[Row]) -> pa.Table:
 
 
 def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Table:
-    """Return an Arrow table's rows in a stored table's schema, with `snapshot_id` set."""
     schema = _arrow_schema(table)
     if rows is None or not rows.num_rows:
         return schema.empty_table()
@@ -329,7 +326,6 @@ def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Tabl
 
 
 def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:
-    """Convert the input records that ingest could not use into rows of `ingest_rejects`."""
     rows = [{**asdict(reject), c.SNAPSHOT_ID: snapshot_id} for reject in rejects]
     return as_table(INGEST_REJECTS.name, rows)
 
@@ -362,7 +358,6 @@ def remaining_rejects(
 
 
 def _qmgrs_by_file(tables: Tables) -> dict[str, set[str]]:
-    """Map each input file of a snapshot to the queue managers whose rows came from it."""
     qmgrs = defaultdict(set)
     for rows in tables.values():
         if c.SOURCE not in rows.column_names:

@@ -105,7 +105,6 @@ class _Listing(NamedTuple):
     is_whole: bool
 
     def reliability(self) -> tuple[bool, bool, str]:
-        """Rank the group's definition above a copy, then a complete one, then the newest."""
         return self.disposition != COPY, self.is_whole, self.altered
 
 
@@ -132,8 +131,6 @@ class SharingGroups:
 
     @classmethod
     def of(cls, source: TableSource, snapshot_ids: Sequence[str]) -> "SharingGroups":
-        """Read the groups of stored snapshots."""
-
         def read(table: str) -> pa.Table:
             return source.in_memory(table, c.SNAPSHOT_ID, snapshot_ids)
 
@@ -193,7 +190,6 @@ class SharingGroups:
         }
 
     def _object_names(self, table: str) -> list[str]:
-        """Return the names of the groups' objects of the kinds that a table has."""
         if not self or table not in _NAMED_BY:
             return []
         return sorted({key.name for key in self._listings if key.kind == _kind(table, key.kind)})
@@ -245,7 +241,6 @@ class SharingGroups:
         }
 
     def _rows_with_group_disposition(self) -> Iterator[tuple[str, Row]]:
-        """Yield (table, row) for the members' objects whose QSGDISP is SHARED, GROUP or COPY."""
         # Only queues have a column for QSGDISP. Other objects have it among their MQSC attributes.
         definitions = self._member_rows(DEFINITIONS.name)
         qsgdisp = pc.struct_field(pc.extract_regex(definitions[c.ATTRIBUTES], _DISPOSITION), 0)
@@ -259,7 +254,6 @@ class SharingGroups:
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str, str]]:
-        """The (snapshot, member, subject) of each complete capture."""
         rows = self._member_rows(CAPTURES.name).to_pylist()
         return {(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.SUBJECT]) for row in rows if row[c.WHOLE]}
 
@@ -278,14 +272,12 @@ class SharingGroups:
             elif listings and listings[0].disposition == SHARED:
                 members = self._groups[key.snapshot_id].named(key.group)
                 replaced = _with_one_depth(members, by_member)
-            for member_rows in (by_member | replaced).values():
-                rows += member_rows
+            rows += chain(*(by_member | replaced).values())
         return rows
 
     def _definitions_from_group(
         self, table: str, key: _GroupObject, by_member: Mapping[str, list[Row]]
     ) -> dict[str, list[Row]]:
-        """Return the new rows of each member that takes an object's definition from its group."""
         best = self._listings[key][0]
         outdated, partial = _outdated_and_partial(self._listings[key])
         definition = _group_definition(table, by_member, best.qmgr, partial)
@@ -343,12 +335,10 @@ def _group_definition(
 
 
 def listing_key(table: str, row: Row) -> MemberObject:
-    """Identify the object in a row of one of GROUP_TABLES."""
     return MemberObject(row[c.QMGR], _kind(table, row.get(c.KIND, "")), row[_NAMED_BY[table]])
 
 
 def _kind(table: str, stored: str) -> str:
-    """Return the kind of a table's objects. `stored` is the one in a row of `definitions`."""
     return stored if table == DEFINITIONS.name else _NAMED_BY[table]
 
 

@@ -82,7 +82,6 @@ def is_in(column: AnyColumn, values: Iterable[str]) -> AnyColumn:
 
 
 def any_of(conditions: Iterable[Condition]) -> Condition:
-    """Combine one or more row filters with OR."""
     return lambda col: reduce(or_, (condition(col) for condition in conditions))
 
 
@@ -174,7 +173,6 @@ class Snapshot(TableSource):
 
     @property
     def unedited(self) -> "Snapshot":
-        """The snapshot as it was read, without any simulated changes."""
         return self.source.unedited if isinstance(self.source, Snapshot) else self
 
     def last_to_edit(self, *tables: str) -> "Snapshot":
@@ -210,7 +208,6 @@ class Snapshot(TableSource):
         return replace(self, source=self, edit=None, ended=self.ended | qmgrs, memo=Memo())
 
     def edits(self) -> list[RowEdit]:
-        """Return the simulated row replacements made since the snapshot was read, in order."""
         earlier = self.source.edits() if isinstance(self.source, Snapshot) else []
         return [*earlier, self.edit] if self.edit else earlier
 
@@ -260,7 +257,6 @@ class Snapshot(TableSource):
 
     @cached_property
     def groups(self) -> Membership:
-        """The queue-sharing group of each queue manager that is in one."""
         earlier = self.last_to_edit(QUEUE_MANAGERS.name)
         if earlier is not self:
             return earlier.groups
@@ -370,7 +366,6 @@ class Snapshot(TableSource):
         return rows[0] if rows else {}
 
     def clusters(self, qmgr: str) -> set[str]:
-        """Return the clusters in which a queue manager has a CLUSRCVR."""
         receivers = self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
         return {receiver[c.CLUSTER] for receiver in receivers} - {""}
 
@@ -445,7 +440,6 @@ class Snapshot(TableSource):
         return {**filters, **_filters_without_topics(senders, hosts)}
 
     def exists(self, table: str) -> bool:
-        """Return whether the table exists in the source, or a simulated change created it."""
         return (self.edit is not None and self.edit.table == table) or self.source.exists(table)
 
     def few_in_memory(
@@ -554,7 +548,6 @@ def _filters_without_topics(senders: _SenderFilters, hosts: set[str]) -> dict[st
 
 
 def _look_up_in_frame(rows: DataFrame, lookup: _Lookup, values: list[str]) -> DataFrame:
-    """Select the rows that have one of the values, in the view that the lookup asks for."""
     column = F.upper(lookup.column) if lookup.any_case else F.col(lookup.column)
     matching = rows.where(column.isin(*values))
     if c.OBSERVER not in TABLES[lookup.table].names:
@@ -566,7 +559,6 @@ def _look_up_in_frame(rows: DataFrame, lookup: _Lookup, values: list[str]) -> Da
 
 
 def _look_up_in_arrow(rows: pa.Table, lookup: _Lookup, values: list[str]) -> pa.Table:
-    """Select the rows that have one of the values, in the view that the lookup asks for."""
     column = pc.utf8_upper(rows[lookup.column]) if lookup.any_case else rows[lookup.column]
     matching = rows.filter(pc.is_in(column, pa.array(values, column.type)))
     if c.OBSERVER not in TABLES[lookup.table].names:

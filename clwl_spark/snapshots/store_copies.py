@@ -62,7 +62,6 @@ def local_copies(
 def _add_copies(
     copies: LocalCopies, uri: str, folder: Path, is_known: Callable[[str, str], bool]
 ) -> None:
-    """Copy a file or a folder of a store, with its project file, into a local folder."""
     files = find_files(uri)
     if not files:
         raise NoFilesError(
@@ -109,8 +108,6 @@ def _explaining_copy_errors() -> Iterator[None]:
 
 
 def _copy_project(folder: str, copies: Path) -> None:
-    """Copy a folder's project file and the files of values that it names, which may be hidden."""
-
     def copy(name: str) -> None:
         uri = normalize_store_uri(join_path(folder, name))
         is_inside_folder = uri.startswith(f"{folder}/")

@@ -132,7 +132,6 @@ def _defaulted(table: str, match: Match) -> list[str]:
 
 
 def require_table_name(name: object) -> Table:
-    """Return the declaration of a table that a user can supply."""
     if name not in CONTENT:
         raise InputError(
             f"{name!r} is not one of the cluster configuration tables; "
@@ -210,7 +209,6 @@ def match_columns(
 
 
 def labels_by_name(subject: str, labels: Iterable[str]) -> dict[str, str]:
-    """Index a table's labels by their lower-case names."""
     by_name = {}
     for label in labels:
         name = label.strip().lower()

@@ -67,7 +67,6 @@ class TableSource(ABC):
 
     @property
     def is_embedded(self) -> bool:
-        """Whether the Spark session is that of the embedded engine, Sail."""
         return is_embedded(self.spark)
 
     @property
@@ -172,7 +171,6 @@ class MemoryTables(WritableSource):
 
     @classmethod
     def over(cls, base: TableSource, tables: Mapping[str, pa.Table | DataFrame]) -> Self:
-        """Return a table reader in which these in-memory tables hide those of `base`."""
         return cls(base.spark, {**tables}, root=base.root, base=base)
 
     @property
@@ -188,7 +186,6 @@ class MemoryTables(WritableSource):
         self.tables[table] = pa.concat_tables([self.in_memory(table), new])
 
     def _delegate(self, table: str) -> TableSource | None:
-        """Return the underlying source if the table is not held in memory here; else None."""
         return None if table in self.tables else self.base
 
     def exists(self, table: str) -> bool:

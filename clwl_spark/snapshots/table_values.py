@@ -171,7 +171,6 @@ def _without_deleted_rows(table: Table, texts: pa.Table) -> tuple[pa.Table, list
 
 
 def _require_open_end(text: str | None) -> None:
-    """Raise `ValueError` unless an end is empty, or as far ahead as 9999-12-31."""
     if not text or text.upper() in ("INFINITY", *NULL_WORDS):
         return
     year = re.match(r"\+?(\d{4,})-", text)
@@ -224,7 +223,6 @@ def without_blank_rows(texts: pa.Table, ignored: str | None = AS_OF) -> pa.Table
 
 
 def _cells(texts: pa.Table, column: str) -> pa.ChunkedArray:
-    """Return a column's cells, which are null if the table lacks it."""
     if column in texts.column_names:
         return texts[column]
     return pa.chunked_array([pa.nulls(texts.num_rows, pa.string())])
@@ -252,7 +250,6 @@ def _keys_in(table: Table, rows: pa.Table) -> list[str]:
 
 
 def _with_queue_types(rows: pa.Table) -> pa.Table:
-    """Fill in the type of each queue that has none, if its attributes show it."""
     types = rows[c.QTYPE]
     for queue_type, columns in _SIGNS_OF_TYPE.items():
         is_shown = reduce(pc.or_, (_has_value(rows[column]) for column in columns))
@@ -348,7 +345,6 @@ def _checked_name(table: Table, column: str, name: str | None) -> str | None:
 
 
 def _parse_inhibited(parse: _Parser, text: str | None) -> object:
-    """Read a flag that is true for DISABLED. A word such as Inhibited keeps its meaning."""
     return parse(_OPPOSITES.get((text or "").upper(), text))
 
 

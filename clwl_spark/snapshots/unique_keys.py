@@ -21,7 +21,6 @@ _MAX_KEYS_IN_ERROR: Final = 3
 
 
 def check_unique_keys(topology: TopologyFrames) -> None:
-    """Raise `LakeStateError` if any topology table has a key twice."""
     unchecked = [
         table
         for table in TOPOLOGY_DEFAULTS
@@ -61,7 +60,6 @@ def _tables_with_repeated_hashes(topology: TopologyFrames, names: Sequence[str])
 
 
 def _name_if_hash_repeats(topology: TopologyFrames, name: str) -> DataFrame:
-    """Return one row with the table's name if two of its keys have the same hash, else no row."""
     frame: DataFrame = getattr(topology, name)
     hashes = frame.select(F.xxhash64(*TABLES[name].keys).alias("hash"))
     counts = hashes.groupBy("hash").agg(F.count(F.lit(1)).alias("rows"))

@@ -63,7 +63,6 @@ _SAIL: Final = Capabilities(has_catalogs=False, spills_joins=False, runs_jobs=Fa
 
 
 def capabilities(spark: SparkSession) -> Capabilities:
-    """Return whether the session's engine has catalogs, spills joins and runs JVM jobs."""
     return _SAIL if is_embedded(spark) else _SPARK
 
 
@@ -304,7 +303,6 @@ _ONE_TASK: Final = {**_ONE_JOB, **INTERPRETED, **dict.fromkeys(_PARTITIONS, "1")
 
 
 def broadcast(frame: DataFrame) -> DataFrame:
-    """Mark a frame as small enough to broadcast, unless the session has turned hints off."""
     spark = frame.sparkSession
     # Spark would drop the hint too, but it logs a warning for each one.
     if has_jvm(spark) and setting(spark, _NO_HINTS, "false") == "true":

@@ -85,7 +85,6 @@ def run_static_checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -
 
 
 def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
-    """Format the results of `clwl doctor` as lines of text, or as one JSON document."""
     if as_json:
         document = {"ok": healthy(findings), "checks": [asdict(check) for check in findings]}
         return json.dumps(document, indent=2)
@@ -121,7 +120,6 @@ def check_python(version: tuple[int, ...]) -> Check:
 
 
 def check_java(env: Mapping[str, str]) -> Check:
-    """Check that Spark has a suitable JVM, and report where it was found."""
     try:
         java = java_home(cache_folder(env), env)
     except JavaMissing as error:
@@ -133,7 +131,6 @@ def check_java(env: Mapping[str, str]) -> Check:
 
 
 def check_library(name: str, specifier: str) -> Check:
-    """Check that a library is installed in a version that this package supports."""
     remedy = install_command(name) if name in REQUIREMENTS else f"pip install '{name}{specifier}'"
     try:
         # Platforms put their pyspark on the path without a distribution's metadata.
@@ -167,7 +164,6 @@ def check_workers(env: Mapping[str, str]) -> Check:
 
 
 def check_space() -> Check:
-    """Check that the temporary folder has room for a shuffle."""
     folder = tempfile.gettempdir()
     free = shutil.disk_usage(folder).free / 2**30
     remedy = f"free {FREE_GIGABYTES} GB in {folder}, or set TMPDIR to another disk"
@@ -175,7 +171,6 @@ def check_space() -> Check:
 
 
 def check_lock(lock: Path) -> Check:
-    """Check that the installed libraries match the lock file."""
     if not lock.is_file():
         return Check("lock", ok=True, found="none (installed as a package)")
     drift = [fault for line in lock.read_text().splitlines() if (fault := _lock_mismatch(line))]
@@ -184,7 +179,6 @@ def check_lock(lock: Path) -> Check:
 
 
 def check_embedded() -> Check:
-    """Check that the embedded engine starts and can run a query."""
     if lacking := why_no_embedded_engine():
         problem, _, remedy = lacking.partition(": ")
         return Check("engine embedded", ok=False, found=problem, remedy=remedy)
@@ -205,7 +199,6 @@ def check_embedded() -> Check:
 
 
 def check_spark() -> Check:
-    """Check that Spark starts, and can write a Delta table and read it back."""
     try:
         with tempfile.TemporaryDirectory() as folder, spark_session(SMALL_WORK, "doctor") as spark:
             require_delta(spark)
@@ -221,7 +214,6 @@ def check_spark() -> Check:
 
 
 def _first_line(error: Exception) -> str:
-    """Return the first line of an error's message, or else its class name."""
     return next(iter(str(error).splitlines()), type(error).__name__)
 
 

@@ -78,7 +78,6 @@ class HadoopPath:
         self._write(text, overwrite=True)
 
     def delete(self) -> None:
-        """Delete the file, or the folder with its contents, if it exists."""
         self.system.delete(self.path, True)
 
     def _write(self, text: str, *, overwrite: bool) -> None:
@@ -93,7 +92,6 @@ def hadoop_path(spark: SparkSession, location: str) -> HadoopPath | None:
 
 
 def escape_glob(path: str) -> str:
-    """Escape the characters that Spark would read as a pattern in a path."""
     return _GLOB.sub(r"\\\g<0>", path)
 
 
@@ -157,7 +155,6 @@ def delete_session_folder(spark: SparkSession, folder: str) -> None:
 
 
 def delete_or_warn(spark: SparkSession, folder: str) -> None:
-    """Delete a temporary folder, or log where it was left."""
     try:
         try:
             delete_session_folder(spark, folder)

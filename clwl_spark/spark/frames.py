@@ -124,7 +124,6 @@ def may_have_row(frame: DataFrame, condition: pc.Expression) -> bool:
 
 
 def has_row(frame: DataFrame, condition: Condition | None = None) -> bool:
-    """Return whether a frame has any row, or any that meets a condition."""
     rows = rows_at_hand(frame)
     if rows is None:
         selected = frame.where(condition(F.col)) if condition else frame
@@ -161,7 +160,6 @@ def where_greatest(rows: pa.Table, column: str) -> pa.Table:
 
 
 def count_rows(frame: DataFrame, limit: int | None = None) -> int:
-    """Count a frame's rows. A query stops counting at `limit`."""
     rows = rows_at_hand(frame)
     if rows is not None:
         return int(rows.num_rows)
@@ -235,7 +233,6 @@ def _with_sail_names(field: pa.Field) -> pa.Field:
 
 
 def _to_ipc_stream(table: pa.Table, schema: pa.Schema) -> bytes:
-    """Serialize a table as an Arrow stream of one batch, cast to a schema."""
     columns = [x.combine_chunks() for x in table.cast(schema).columns]
     sink = pa.BufferOutputStream()
     with pa.ipc.new_stream(sink, schema) as stream:
@@ -294,7 +291,6 @@ def typed_rows(frame: DataFrame) -> tuple[pa.Table, StructType]:
 
 
 def _frame_from_scratch_file(spark: SparkSession, table: pa.Table) -> DataFrame:
-    """Write a table to a temporary file of the embedded session, and return a frame over it."""
     folder = new_scratch_folder(spark)
     folder.mkdir(parents=True)
     write_table(table, folder / "rows.parquet", compression="lz4")
@@ -335,7 +331,6 @@ class NamedFrames:
         self._has_views = not (is_lasting or is_embedded(spark) or may_be_restricted(spark))
 
     def add(self, name: str, frame: DataFrame) -> None:
-        """Register a DataFrame under a name for SQL queries, replacing any of that name."""
         if not self._has_views:
             self._arguments[name] = frame
             return
@@ -345,14 +340,12 @@ class NamedFrames:
             self._names.append(name)
 
     def add_query(self, name: str, sql: str) -> None:
-        """Register a query over the names that are registered so far."""
         if self._has_views:
             self.add(name, self.query(sql))
         else:  # As an argument, its plan would be repeated in each query that reads it.
             self._queries[name] = sql
 
     def query(self, sql: str, parameters: dict[str, Any] | list[Any] | None = None) -> DataFrame:
-        """Run SQL over the registered DataFrames, which it refers to by their names."""
         if not self._has_views:
             return self._query_with_arguments(sql, parameters)
         used = _words_of(sql).intersection(self._names)
@@ -383,7 +376,6 @@ class NamedFrames:
         return self._spark.sql(text, parameters, **frames)
 
     def forget(self) -> None:
-        """Drop the temporary views of all frames."""
         while self._names:
             self._spark.catalog.dropTempView(f"{self._mark}_{self._names.pop()}")
 

@@ -122,7 +122,6 @@ def _receive(pipe: IO[bytes]) -> Any:  # noqa: ANN401
 
 
 def _serve() -> None:
-    """Run the functions that arrive on standard input."""
     requests, replies, lock = sys.stdin.buffer, os.fdopen(os.dup(sys.stdout.fileno()), "wb"), Lock()
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # A library's output would corrupt a reply.
 

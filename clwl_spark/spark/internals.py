@@ -62,7 +62,6 @@ def java_package() -> Any:
 
 
 def _companion(spark: SparkSession, name: str) -> Any:
-    """Return one of Spark's Scala objects."""
     return getattr(getattr(spark._jvm, f"org.apache.spark.{name}$"), "MODULE$")
 
 
@@ -344,7 +343,6 @@ def keeping_active_session() -> Iterator[None]:
 
 
 def create_frame(spark: SparkSession, rows: pa.Table, types: StructType) -> DataFrame:
-    """Call `createDataFrame`, without making a classic session the active one of all threads."""
     if has_jvm(spark):
         return classic_frame(spark, rows, types)
     return spark.createDataFrame(rows, types)

@@ -35,7 +35,6 @@ OLDEST_SPARK: Final = (3, 5)
 
 
 def install_command(module: str) -> str:
-    """Return the `pip install` command for the supported version of a dependency."""
     needs_older_pyarrow = module == "pyarrow" and _has_numpy_1()
     requirement = PYARROW_FOR_NUMPY_1 if needs_older_pyarrow else REQUIREMENTS[module]
     return f"pip install {shlex.quote(requirement)}"
@@ -64,7 +63,6 @@ def spark_too_old(version: str) -> str:
 
 
 def describe_import_error(error: ImportError) -> str:
-    """Name the missing or outdated library, and how to install it."""
     module = (error.name or "").partition(".")[0]
     version = getattr(sys.modules.get("pyspark"), "__version__", "")
     if version and (problem := spark_too_old(version)):

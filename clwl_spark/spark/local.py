@@ -83,7 +83,6 @@ def spark_session(
 
 
 def _stop(session: SparkSession) -> None:
-    """Stop a session, and raise `WorkerLostError` if its JVM was killed."""
     try:
         session.stop()
     except (ConnectionError, Py4JNetworkError) as error:
@@ -94,7 +93,6 @@ def _stop(session: SparkSession) -> None:
 
 
 def _start_launched(settings: Mapping[str, str], app_name: str) -> SparkSession:
-    """Create the session of a process that spark-submit or a Connect client has prepared."""
     require_spark(is_connect="SPARK_REMOTE" in os.environ)
     if "SPARK_REMOTE" in os.environ:
         # The Connect client is slow to import.
@@ -144,7 +142,6 @@ def _add_delta_jars() -> tuple[Path, ...]:
 
 
 def _start_local(settings: Mapping[str, str], app_name: str) -> SparkSession:
-    """Start a JVM and a session with the defaults for one machine."""
     require_local_start()
     # If this is inherited from a process with an embedded session, PySpark would use Connect.
     os.environ.pop(CONNECT_MODE, None)

@@ -52,7 +52,6 @@ def machine_memory_mib(root: Path = _ROOT) -> int:
 
 @contextmanager
 def with_environment(variables: Mapping[str, str]) -> Iterator[None]:
-    """Set environment variables for the block, and then restore them."""
     before = {name: os.environ.get(name) for name in variables}
     os.environ.update(variables)
     try:
@@ -154,7 +153,6 @@ def map_in_processes(function: Callable[[Task], Done], tasks: Sequence[Task]) ->
 
 
 def _init_worker() -> None:
-    """Make a worker collect garbage less often, and end with its parent."""
     gc.set_threshold(50_000)
     end_with_parent()
 
@@ -214,7 +212,6 @@ class TemporaryFolder:
 
 
 def delete_abandoned_folders() -> None:
-    """Delete the temporary folders that this user's killed processes have left."""
     parent = Path(tempfile.gettempdir())
     with suppress(OSError):
         for name in os.listdir(parent):  # noqa: PTH208  (the system's folder may be large)

@@ -80,7 +80,6 @@ def persisted(frame: DataFrame) -> Iterator[DataFrame]:
 
 
 def keep_lazy(frame: DataFrame) -> DataFrame:
-    """Return the frame unchanged, for callers that want no checkpoint or caching."""
     return frame
 
 

@@ -124,7 +124,6 @@ def _sockets(port: int) -> Iterator[_Socket]:
 
 
 def _socket_descriptors() -> dict[str, int]:
-    """Return the file descriptors of this process's sockets, by inode."""
     found = {}
     for link in Path("/proc/self/fd").iterdir():
         with suppress(OSError):  # It was closed in the meantime.

@@ -53,7 +53,6 @@ class _RetryWhileReachable(DefaultPolicy):
         self._is_gone = False
 
     def can_retry(self, e: BaseException) -> bool:
-        """Retry as PySpark would, but only while the server accepts connections."""
         if not super().can_retry(e):
             return False
         self._is_gone = not _is_reachable(self._builder, 1 if self._is_gone else _GONE_SECONDS)

@@ -41,7 +41,6 @@ def session_copy(spark: SparkSession) -> Iterator[SparkSession]:
 
 
 def origin_of(spark: SparkSession) -> SparkSession:
-    """Return the session that this one is a copy of, or else the session itself."""
     origin: SparkSession = vars(spark).get(_ORIGIN, spark)
     return origin
 

@@ -125,7 +125,6 @@ def ending_on_signals() -> Iterator[None]:
 
 @contextmanager
 def _hiding_dropped_stops() -> Iterator[None]:
-    """During the block, print no stack for a `StoppedError` that Python drops in a finalizer."""
     before = sys.unraisablehook
     sys.unraisablehook = lambda x: None if x.exc_type is StoppedError else before(x)
     try:

@@ -12,7 +12,6 @@ class _JavaStandardError(io.TextIOBase):
     """Standard error of the Java process that started this one."""
 
     def write(self, text: str, /) -> int:
-        """Write text to the JVM's standard error, and return its length."""
         java_package().lang.System.err.print(text)
         return len(text)
 

@@ -52,7 +52,6 @@ def run_batches(rows: DataFrame, function: BatchFunction, checkpoint: str) -> di
 
 
 def _run_once(rows: DataFrame, function: BatchFunction, checkpoint: str) -> dict[str, int]:
-    """Run a stream once with `availableNow` and `foreachBatch`; return its last batch's metrics."""
     if name := job_name(rows.sparkSession):
         function = partial(_run_named, function, name)
     with (

@@ -20,7 +20,6 @@ ADD_DELTA: Final = (
 
 
 def require_spark(*, is_connect: bool) -> None:
-    """Raise `SetupError` if PySpark is too old for a classic session, or for Spark Connect."""
     version = pyspark.__version__
     if problem := spark_too_old(version):
         raise SetupError(problem)
@@ -32,13 +31,11 @@ def require_spark(*, is_connect: bool) -> None:
 
 
 def require_session(spark: SparkSession) -> None:
-    """Raise `SetupError` for an unsupported session, and warn about an untested one."""
     require_spark(is_connect=not has_jvm(spark))
     warn_if_untested(pyspark.__version__)
 
 
 def require_local_start() -> None:
-    """Raise `SetupError` if PySpark is too old for a session that clwl starts itself."""
     require_spark(is_connect=False)
     if IS_SPARK_3:
         raise SetupError(
@@ -49,14 +46,12 @@ def require_local_start() -> None:
 
 
 def _submit_script() -> Path:
-    """Return the script that runs a command on Spark, in the package or in a checkout."""
     package = Path(__file__).parents[1]
     packaged = package / "jobs" / "clwl.py"
     return packaged if packaged.is_file() else package.parent / "jobs" / "clwl.py"
 
 
 def require_delta(spark: SparkSession) -> None:
-    """Raise `SetupError` if a session of Spark 3.5 has no Delta Lake that a lake can use."""
     # Databricks has its own Delta, whose version follows the runtime's.
     if not IS_SPARK_3 or "DATABRICKS_RUNTIME_VERSION" in os.environ:
         return

@@ -4,6 +4,7 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import Final
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
@@ -167,7 +168,7 @@ HELD_COUNTS: Final = Table(
     (_ID, *(x for x in k.PATH_COUNTS.columns if x.name != c.OUT_OF_ORDER), _PREDICTED),
     skipped_by=(c.PUT_TIME, k.FIRST_PUT),
 )
-COUNT_KEY: Final = tuple(x for x in k.COUNT_KEY if x != c.OUT_OF_ORDER)
+COUNT_KEY: Final = tuple(other_than(k.COUNT_KEY, c.OUT_OF_ORDER))
 OVERDRAWN: Final = (
     "held_counts has messages that path_counts lacks. Run clwl maintain to correct the counts of "
 )

@@ -67,7 +67,6 @@ def is_text(kind: pa.DataType) -> bool:
 
 
 def _convert_flat(cells: pa.Array, target: pa.DataType) -> tuple[pa.Array, Unread]:
-    """Convert a non-dictionary Arrow array to a type, and flag the cells that fail."""
     if pa.types.is_string(target):
         return _to_strings(cells)
     if pa.types.is_timestamp(target):
@@ -80,7 +79,6 @@ def _convert_flat(cells: pa.Array, target: pa.DataType) -> tuple[pa.Array, Unrea
 
 
 def _to_strings(cells: pa.Array) -> tuple[pa.Array, Unread]:
-    """Convert an Arrow array of bytes or text to strings; replace and flag invalid UTF-8."""
     try:
         if cells.type == pa.string():
             cells.validate(full=True)
@@ -166,7 +164,6 @@ def _parse_or_none(text: str | None) -> datetime | None:
 
 
 def _flag_new_nulls(cells: pa.Array, converted: pa.Array) -> tuple[pa.Array, Unread]:
-    """Return the converted cells, and flags for those that the conversion made null."""
     if converted.null_count == cells.null_count:
         return converted, None
     lost = pc.and_(converted.is_null(), cells.is_valid())

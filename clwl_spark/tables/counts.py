@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.declare import Column, Table, boolean, text
@@ -84,7 +85,7 @@ TOTALS: Final = {
     LAST_PUT: "max",
 }
 """The aggregate functions that combine rows of `path_counts`."""
-COUNT_KEY: Final = tuple(x for x in PATH_COUNTS.names if x not in TOTALS)
+COUNT_KEY: Final = tuple(other_than(PATH_COUNTS.names, *TOTALS))
 
 COUNT_MARKS: Final = Table(
     "count_marks",

@@ -145,14 +145,12 @@ class Table:
 
 
 def key(name: str, comment: str, type_: str = "string") -> Column:
-    """Declare a NOT NULL key column."""
     return Column(name, type_, comment, key=True)
 
 
 def word(
     name: str, words: type[StrEnum] | tuple[str, ...], comment: str, *, optional: bool = False
 ) -> Column:
-    """Declare a column that holds one of the given values, or null."""
     values = ", ".join(f"'{word}'" for word in words)
     check = f"{name} IS NULL OR {name} IN ({values})"
     return Column(
@@ -161,23 +159,19 @@ def word(
 
 
 def key_word(name: str, words: tuple[str, ...], comment: str) -> Column:
-    """Declare a NOT NULL key column that holds one of the given values."""
     values = ", ".join(f"'{word}'" for word in words)
     check = f"{name} IN ({values})"
     return Column(name, "string", comment, key=True, check=check, reason=f"is not one of {values}")
 
 
 def number(name: str, low: int, high: int, comment: str) -> Column:
-    """Declare an integer column that is within a range, or null."""
     check = f"{name} IS NULL OR {name} BETWEEN {low} AND {high}"
     return Column(name, "int", comment, False, check, f"is out of range {low}..{high}")
 
 
 def text(name: str, comment: str, *, optional: bool = False) -> Column:
-    """Declare a nullable string column."""
     return Column(name, "string", comment, optional=optional)
 
 
 def boolean(name: str, comment: str, *, optional: bool = False) -> Column:
-    """Declare a nullable Boolean column."""
     return Column(name, "boolean", comment, optional=optional)

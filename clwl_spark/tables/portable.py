@@ -56,7 +56,6 @@ def try_cast(cells: Column, type_name: str) -> Column:
 
 
 def nullif(cells: Column | str, value: Column) -> Column:
-    """Return the cells, with null in place of those that equal the value."""
     if IS_SPARK_3:  # Its `F.nullif` asks for the type of a column that is not resolved yet.
         return F.call_function("nullif", cells, value)
     return F.nullif(cells, value)
@@ -70,14 +69,12 @@ def array_position(array: Column, value: Column) -> Column:
 
 
 def make_valid_utf8(cells: Column | str) -> Column:
-    """Replace invalid UTF-8 in strings by U+FFFD."""
     if IS_SPARK_3:  # `encode` first decodes the bytes into a Java string, which replaces them.
         return F.encode(cells, "UTF-8").cast("string")
     return F.make_valid_utf8(cells)
 
 
 def is_valid_utf8(cells: Column | str) -> Column:
-    """True where a string is valid UTF-8."""
     if IS_SPARK_3:
         return make_valid_utf8(cells) == _column(cells)
     return F.is_valid_utf8(cells)
@@ -149,7 +146,6 @@ def parse_ddl(columns: str) -> types.DataType:
 
 
 def error_condition(error: PySparkException) -> str | None:
-    """Return Spark's name for an error, such as PATH_NOT_FOUND."""
     return error.getErrorClass() if IS_SPARK_3 else error.getCondition()
 
 

@@ -84,14 +84,12 @@ def _is_given(column: TableColumn) -> Column:
 
 
 def check_column_types(dtypes: Mapping[str, str], table: Table) -> None:
-    """Raise `MissingColumnsError` if Spark `dtypes` lack a table's column or have a wrong type."""
     if wrong := wrong_columns(dtypes, table):
         types = {x.name: x.type for x in table.columns if x.name in wrong}
         raise MissingColumnsError(table.name, types, dtypes)
 
 
 def wrong_columns(dtypes: Mapping[str, str], table: Table) -> list[str]:
-    """Return the declared columns that `dtypes` lacks, or has with an incompatible Spark type."""
     if table.by_anyone:
         dtypes = {x.lower(): y for x, y in dtypes.items()}
     present = {x.lower() for x in dtypes}  # PUT is not taken for a `put` that is left out
@@ -104,7 +102,6 @@ def wrong_columns(dtypes: Mapping[str, str], table: Table) -> list[str]:
 
 
 def unread_name(column: str) -> str:
-    """Return the name of the column that flags another column's unreadable cells."""
     return f"unread_{column}"
 
 
@@ -153,14 +150,12 @@ def _parse_timestamps(texts: Column) -> Column:
 
 
 def _cast_may_fail(column: TableColumn, dtype: str | None) -> bool:
-    """Return whether some values of `dtype` cannot be cast to the column's declared type."""
     if dtype in (None, column.type):
         return False
     return column.type in ("timestamp", "binary") or str(dtype).startswith("decimal")
 
 
 def _is_readable_as(dtype: str | None, column: TableColumn, *, by_anyone: bool) -> bool:
-    """Return whether a column of type `dtype` can be read as the declared type."""
     if dtype is None:
         return False
     declared = column.type

@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from clwl_spark.mq import vocabulary as v
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, key, text, word
 
@@ -79,7 +80,7 @@ MESSAGES: Final = Table(
     ),
     by_anyone=True,
 )
-PUT_COLUMNS: Final = tuple(name for name in MESSAGES.names if name != KEPT_VALUES)
+PUT_COLUMNS: Final = tuple(other_than(MESSAGES.names, KEPT_VALUES))
 """The columns of `messages` that routing can see, and that `rejected_messages` has too."""
 OUTCOME_RESULTS: Final = Table(
     "outcomes",

@@ -35,7 +35,6 @@ SPELLED: Final = ("date", "T", "time", "seconds", "fraction", "hours", ":", "min
 
 
 def to_epoch_micros(at: datetime) -> int:
-    """Convert a datetime with a zone to microseconds since 1970."""
     return (at - EPOCH) // timedelta(microseconds=1)
 
 
@@ -50,7 +49,6 @@ def format_timestamp(at: datetime, precision: str = "auto") -> str:
 
 
 def format_micros(microseconds: int, precision: str = "auto") -> str:
-    """Format microseconds since 1970 as `format_timestamp` does."""
     return format_timestamp(from_epoch_micros(microseconds), precision)
 
 

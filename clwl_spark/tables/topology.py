@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import ATTRIBUTES, Attribute
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import (
     FOR_ANALYSTS,
@@ -39,7 +40,6 @@ def attribute_columns(table: str, *origin: Column) -> tuple[Column, ...]:
 
 
 def _attribute_column(attribute: Attribute) -> Column:
-    """Build the column for an MQ attribute, with a type and a CHECK that fit its values."""
     name, comment, values = attribute.column, attribute.comment, attribute.values
     stored = [x for x in dict.fromkeys(attribute.words.values()) if x is not None]
     if isinstance(values, range) and values.stop > _INT_LIMIT:
@@ -328,8 +328,8 @@ def parse_changed_row(table: Table, row_key: str, row_values: str | None) -> dic
 
     The result has all columns but snapshot_id.
     """
-    content = [x for x in table.names if x != c.SNAPSHOT_ID]
-    keys = [x for x in table.keys if x != c.SNAPSHOT_ID]
+    content = other_than(table.names, c.SNAPSHOT_ID)
+    keys = other_than(table.keys, c.SNAPSHOT_ID)
     row: dict[str, Any] = dict.fromkeys(content)
     row |= dict(zip(keys, json.loads(row_key), strict=True))
     row |= json.loads(row_values or "{}")

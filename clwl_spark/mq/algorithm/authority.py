@@ -27,7 +27,6 @@ def profile_matches(profile: str, name: str) -> bool:
 
 
 def _qualifiers_match(profile: Sequence[str], name: Sequence[str]) -> bool:
-    """Return whether an authority profile's dot-separated parts match an object name's."""
     if not profile:
         return not name
     first, *rest = profile

@@ -261,7 +261,6 @@ class _Resolver:
         return self.fail(Reason.UNKNOWN_OBJECT_NAME, FailedStep.OBJECT_NAME, self.name)
 
     def _is_cluster_queue(self) -> bool:
-        """Return whether instances of the queue on other queue managers can be chosen."""
         return not self.qmgr and self.name in self.view.seen_queues
 
     def _resolve_alias(self, alias: QueueDefinition) -> Resolution | None:
@@ -277,7 +276,6 @@ class _Resolver:
         return self._resolve_alias_target()
 
     def _resolve_alias_target(self) -> Resolution | None:
-        """Resolve the queue that a QALIAS points to; fail if it is unknown or of a wrong type."""
         target = self.view.definitions.get(self.name)
         if target is not None and target.qtype == QueueType.QREMOTE:
             return self._resolve_remote_queue(target)
@@ -318,7 +316,6 @@ class _Resolver:
         return self.go_to(remote.rname, remote.rqmname)
 
     def _targets_this_qmgr(self) -> bool:
-        """Return whether a put's ObjectQMgrName is blank or means the local queue manager."""
         view = self.view
         if self.qmgr in ("", view.qmgr, view.qsgname):
             return True
@@ -329,7 +326,6 @@ class _Resolver:
         return is_shared and ignores and self.qmgr in view.members
 
     def _resolve_qmgr_name(self) -> Resolution | None:
-        """Resolve a remote ObjectQMgrName to an alias, a transmission queue or a cluster member."""
         queue = self.view.definitions.get(self.qmgr)
         if queue is None or (queue.qtype == QueueType.QALIAS and not self.steps):
             return self._resolve_undefined_qmgr()
@@ -344,7 +340,6 @@ class _Resolver:
         return self.fail(Reason.XMIT_Q_USAGE_ERROR, FailedStep.QMGR_NAME, self.qmgr)
 
     def _resolve_qmgr_alias(self, alias: QueueDefinition) -> Resolution | None:
-        """Continue name resolution with a queue manager alias's RQMNAME and XMITQ."""
         self._note_if_put_disabled(alias, FailedStep.QMGR_ALIAS, self.qmgr)
         if alias.xmitq and alias.rqmname != self.view.qmgr:
             self.qmgr = alias.rqmname

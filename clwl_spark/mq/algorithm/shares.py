@@ -74,7 +74,6 @@ def _shares_among(routes: Sequence[Route], kept: Sequence[int]) -> list[Fraction
 
 
 def _has_weights(routes: Sequence[Route], kept: Sequence[int]) -> bool:
-    """Return whether a route at one of the indexes `kept` has a CLWLWGHT other than the default."""
     return any(routes[index].clwlwght != DEFAULT_WEIGHT for index in kept)
 
 
@@ -117,7 +116,6 @@ def _next_route(
     numbers: Counter[ChannelKey],
     factors: Counter[ChannelKey],
 ) -> Route:
-    """Return the kept route that balancing chooses, given the channels' numbers and factors."""
     kept_routes = [routes[index] for index in kept]
     if _has_weights(routes, kept):
         return min(kept_routes, key=lambda route: (factors[route.key], numbers[route.key]))

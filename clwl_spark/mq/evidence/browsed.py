@@ -38,7 +38,6 @@ _NAME: Final = re.compile(rf"{NAME_CHARACTER}*")
 
 
 def is_browsed(text: str) -> bool:
-    """Return whether a text contains the output of amqsbcg or dmpmqmsg."""
     return any(x in text for x in _SIGNS)
 
 
@@ -130,7 +129,6 @@ class BrowsedMessages:
     _cursors: dict[Source, _Cursor] = field(default_factory=dict)
 
     def is_reading(self, source: Source) -> bool:
-        """Return whether earlier text from this file had amqsbcg or dmpmqmsg output."""
         return source in self._cursors
 
     def read(self, passage: Passage) -> None:
@@ -148,7 +146,6 @@ class BrowsedMessages:
         self._cursors.clear()
 
     def _count_message(self, message: _Message, file: str) -> None:
-        """Count a browsed message, and report it if its MQDLH or MQXQH is damaged."""
         self.count += 1
         if problem := self._add_to_group(message, file):
             self.damage.add(file, message.line, problem)
@@ -171,7 +168,6 @@ class BrowsedMessages:
 
 
 def _parse_messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
-    """Yield the messages in a chunk of amqsbcg or dmpmqmsg output; `cursor` keeps the last one."""
     index = done = 0
     for token in _TOKEN.finditer(passage.text):
         kind, message = token.lastgroup, cursor.message
@@ -193,7 +189,6 @@ def _parse_messages(passage: Passage, cursor: _Cursor) -> Iterator[_Message]:
 
 
 def _starts_next_message(token: re.Match[str], message: _Message) -> bool:
-    """Return whether a token of amqsbcg or dmpmqmsg output begins another message."""
     if token.lastgroup in ("start", "bare") or token["code"] == "VER":
         return True
     return message.has_data and bool(token["code"] or token["offset"] == "00000000")

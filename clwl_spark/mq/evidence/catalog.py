@@ -67,7 +67,6 @@ class ClientCause(NamedTuple):
 
 @cache
 def _load_catalog() -> dict[str, Any]:
-    """Load the bundled catalog.yml, which explains MQ's message IDs and reason codes."""
     text = (files(__package__) / "catalog.yml").read_text(encoding="utf-8")
     return dict(load_yaml(text, trusted=True)[1])
 
@@ -136,7 +135,6 @@ def parse_reason(reason: str | int) -> int:
 
 
 def errno_text(number: int) -> str:
-    """Describe the error number of a network call."""
     texts = [text for text, numbers in _load_catalog()["errnos"].items() if number in numbers]
     return f"{texts[0]} (error {number})" if texts else f"error {number}"
 

@@ -7,7 +7,6 @@ import csv
 import io
 import json
 import re
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -19,6 +18,7 @@ from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
 from clwl_spark.mq.text.parsers import DECODER, json_objects, numbered_rows
+from clwl_spark.rows import group_by
 
 _TEXT_FIELDS: Final = (
     "_raw", "log", "textpayload", "logmessage", "logentry", "log_s", "line", "@message",
@@ -81,9 +81,7 @@ class Unwrapper:
         records = self._unwrap_records(block, first_line)
         if records is None:
             return [Passage(self._source, block, range(first_line, first_line + len(block) + 1))]
-        by_origin: dict[str, list[_Record]] = defaultdict(list)
-        for record in records:
-            by_origin[record.origin].append(record)
+        by_origin = group_by(records, lambda record: record.origin)
         return [
             _join_records(self._source._replace(origin=origin), _oldest_first(group))
             for origin, group in by_origin.items()
@@ -137,7 +135,6 @@ def _has_wrapped_lines(lines: list[str]) -> bool:
 
 
 def _is_json_envelope(line: str) -> bool:
-    """Return whether a line is a log tool's JSON object that wraps the original log line."""
     return line.startswith("{") and _remove_envelopes(_Record(0, line))[0].text != line
 
 
@@ -258,7 +255,6 @@ def _mq_entry(fields: Mapping[str, object]) -> dict[str, object] | None:
 
 
 def _join_origins(outer: str, inner: str | None) -> str:
-    """Join the names of a log record's nested sources, such as a host and a pod, with a slash."""
     return "/".join(filter(None, (outer, inner)))[-200:]
 
 
@@ -295,7 +291,6 @@ def _is_stamped(lines: list[str]) -> bool:
 
 
 def _is_mostly_descending(times: Iterable[str]) -> bool:
-    """Return whether a sequence of ISO timestamps goes backwards more often than forwards."""
     return sum((a > b) - (a < b) for a, b in pairwise(filter(None, times))) > 0
 
 
@@ -305,13 +300,11 @@ def _mq_timestamp(text: str) -> str:
 
 
 def _is_reversed(lines: list[str]) -> bool:
-    """Detect a log that has one entry on each line, and the newest first."""
     times = [_mq_timestamp(x) for x in lines[:-1] if x.strip()]
     return all(times) and _is_mostly_descending(times)
 
 
 def _oldest_first(records: list[_Record]) -> list[_Record]:
-    """Return log records oldest first: reversed if most timestamps descend, else unchanged."""
     times = [x.time or _mq_timestamp(x.text) for x in records]
     return records[::-1] if all(times) and _is_mostly_descending(times) else records
 

@@ -61,7 +61,6 @@ class LogEvent:
 
     @property
     def meaning(self) -> Meaning:
-        """The meaning and fix of these error log entries' message ID."""
         return message_meaning(self.message_id) or UNKNOWN
 
     @property
@@ -121,7 +120,6 @@ class ErrorLogs:
         return {log.qmgr: time for log, time in by_time if time > FIRST_DATED}
 
     def is_reading(self, source: Source) -> bool:
-        """Return whether earlier text from this file was read as an MQ error log."""
         return source in self._readers
 
     def read(self, passage: Passage) -> None:
@@ -188,7 +186,6 @@ class ErrorLogs:
         return _FDC_BOX.sub(lambda x: "\n" * x[0].count("\n"), passage.text)
 
     def _add_sightings(self, file: str, content: Content, sightings: list[_Sighting]) -> None:
-        """Add repeats of an error log entry to the summary of distinct events, up to its limit."""
         self.ids[content.message_id] += len(sightings)
         *earlier, (time, position, line) = sorted(sightings)[-2:]
         log, values = content.log, content.values

@@ -174,7 +174,6 @@ class FailedCalls:
         return self.count > before
 
     def _count_call(self, call: Call, occurrence: Occurrences) -> None:
-        """Add a failed MQ call from an application's log to the tally of identical calls."""
         self.count += 1
         if earlier := self.groups.get(call):
             occurrence = max(occurrence, earlier)._replace(total=earlier.total + 1)
@@ -291,7 +290,6 @@ def _note_settings(settings: dict[str, str], line: str) -> None:
 
 
 def _parse_call(trace: _Trace) -> Call:
-    """Extract the verb, destination and connection of a failed MQ call from its stack trace."""
     text = trace.text
     values = {name: found[1] for name, x in _LABELLED.items() if (found := x.search(text))}
     values |= without_empty(trace.settings)

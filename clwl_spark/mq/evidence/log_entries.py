@@ -111,7 +111,6 @@ def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) ->
 def _denied_access(
     message_id: str, qmgr: str, inserts: dict[str, str], text: str
 ) -> dict[str, str]:
-    """Extract the object, its type and the missing permissions from a not-authorized log entry."""
     found = _PERMISSIONS.search(inserts.get("3", "")) or _PERMISSIONS.search(text)
     permissions = found[1].replace(" ", "") if found else "dsp" * message_id.startswith("AMQ8245")
     if typed := _TYPED.search(f"{inserts.get('2', '')} {text}"):
@@ -132,7 +131,6 @@ def _denied_access(
 def _fill_from_text(
     values: dict[str, str], meaning: Meaning, text: str, inserts: list[str], *, is_zos: bool
 ) -> None:
-    """Complete `values` from the quoted names, numbers and labels in an error log message."""
     text = " ".join(text[: limits.LOG_ENTRY_BYTES].replace("\n>", "\n").split())
     if not is_zos:
         _fill_missing(
@@ -336,7 +334,6 @@ class LogSplitter:
     # The next two methods only save time: they parse a line once, and then recognize its repeats.
 
     def _parse_container_lines(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of an MQ container's one-line error log, caching repeated lines."""
         lines, start = text.split("\n"), 0
         numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
@@ -357,7 +354,6 @@ class LogSplitter:
         yield from self._parse_line_range(lines, start, len(lines))
 
     def _parse_json_lines(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of an MQ error log in JSON format, caching repeated lines."""
         lines, start = text.split("\n"), 0
         numbers, cached = self._passage.lines, self._by_line.get
         for index, line in enumerate(lines):
@@ -396,7 +392,6 @@ class LogSplitter:
         return entries
 
     def _parse_mixed(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of an MQ error log that may mix JSON and plain text."""
         done = 0
         while '"' in text and (key := _JSON_KEY.search(text, done)):
             start = text.rfind("{", done, key.start())
@@ -436,7 +431,6 @@ class LogSplitter:
         )
 
     def _parse_text_entries(self, text: str) -> Iterator[Entry]:
-        """Yield the entries of a plain-text MQ error log, and report truncated ones."""
         lines, done = 0, 0
         for cut in _CUT_JSON.finditer(text) if "{" in text else ():
             lines, done = lines + text.count("\n", done, cut.start()), cut.start()
@@ -531,7 +525,6 @@ class LogSplitter:
         return self._passage.lines[self._index], time, thread, content
 
     def _report_damage(self, problem: str, later_lines: int = 0) -> None:
-        """Record the file, line and problem of an error log entry that cannot be read."""
         self._damage.add(self._source.file, self._passage.lines[self._index + later_lines], problem)
 
     def _report_headers(self, text: str) -> None:
@@ -578,7 +571,6 @@ def _text_written_by_mq(text: str) -> str:
 
 
 def _is_complete(text: str) -> bool:
-    """Return whether an error log entry ends after its message or ACTION, and is not cut off."""
     sections = _LABEL.split(text[: limits.LOG_ENTRY_BYTES])
     ends_line = re.search(r"[.\u3002](?: *\n\s*(?:\n|\d|\Z)|\s*\Z)", sections[-1])
     return len(sections) != len(("message", "explanation")) and bool(ends_line)

@@ -27,7 +27,6 @@ class Damage:
     listed: list[Evidence] = field(default_factory=list)
 
     def add(self, file: str, line: int, problem: str) -> None:
-        """Count an unreadable log entry or message, and keep the location of the first few."""
         self.count += 1
         if len(self.listed) < limits.LISTED_DAMAGE:
             self.listed.append(Evidence(file, line, problem))

@@ -61,7 +61,6 @@ _CLUSTER_KEYWORDS: Final = {
 
 
 def _objects_in_several_files(states: Sequence[FileState]) -> Iterator[tuple[Key, list[FileState]]]:
-    """Yield the key of each object that more than one file defines, with those files."""
     files: dict[Key, list[FileState]] = {}
     for state in states:
         for key, definition in state.objects.items():
@@ -73,7 +72,6 @@ def _objects_in_several_files(states: Sequence[FileState]) -> Iterator[tuple[Key
 
 
 def _altered_at(definition: Definition) -> str:
-    """Return a definition's ALTDATE and ALTTIME, or '' if it has no date."""
     return values.alteration_time(definition.attributes, "ALT")
 
 
@@ -405,10 +403,7 @@ def _alteration_order(definition: Definition) -> str:
 def _resolve_clusters(
     name: str, keyword: str, context: QmgrContext, location: tuple[str, int], rejects: list[Reject]
 ) -> list[str]:
-    """Return the clusters in a CLUSTER, CLUSNL or REPOSNL; add an unknown namelist to `rejects`.
-
-    `name` is the value of the attribute `keyword`, and `location` is its file and line.
-    """
+    """Return the clusters in a CLUSTER, CLUSNL or REPOSNL; add an unknown namelist to `rejects`."""
     if keyword == "CLUSTER":
         return [name]
     if not name:
@@ -454,7 +449,6 @@ def _file_rows(
 
 
 def _action_row(state: FileState, script: ScriptCommand) -> SourcedRow:
-    """Build the table row that records an MQSC REFRESH or RESET command found in a file."""
     command = " ".join(script.text.split())
     match = _OBJECT_NAME.match(command)
     row: dict[str, object] = {

@@ -175,7 +175,6 @@ def _restore_clusters(
 
 
 def _restore_memberships(state: FileState, channels: list[Values]) -> None:
-    """Restore REPOS, REPOSNL and suspensions from the queue manager's CLUSRCVR rows."""
     clusters = sorted(repository_clusters(channels))
     key = ("qmgr", state.qmgr)
     old = state.objects.get(key)

@@ -37,6 +37,7 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     UnreadableText,
 )
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.parsers import DECODER
 
 _TABLES: Final = {
@@ -278,18 +279,14 @@ def listed_queue_types(command: str) -> frozenset[str]:
     if listed_type in _ANY_QUEUES:  # DISPLAY QUEUE(*) TYPE(QLOCAL) is DISPLAY QLOCAL(*).
         listed_type = filters.pop("TYPE", "") or filters.pop("QTYPE", "") or "ALL"
     # QSGDISP(ALL) and QSGDISP(LIVE) are the only parameters that leave out no queue.
-    lists_every_queue = filters.items() <= _NO_FILTER
-    if not lists_every_queue:
+    if not filters.items() <= _NO_FILTER:
         return frozenset()
     _, queue_type = OBJECTS.get(listed_type, ("", ""))
     return QUEUE_TYPES if listed_type == "ALL" else QUEUE_TYPES & {queue_type}
 
 
 def _complete_view_kind(command: re.Match[str]) -> str:
-    """Return "clusqmgr" or "queue" for an unfiltered DISPLAY CLUSQMGR or QCLUSTER, else ''.
-
-    `command` is a match of `_DISPLAY`.
-    """
+    """Return "clusqmgr" or "queue" for an unfiltered DISPLAY CLUSQMGR or QCLUSTER, else ''."""
     object_type, written_name, parameters = command.groups()
     word = object_type.upper()
     name = written_name.strip().strip("'").strip()
@@ -298,7 +295,7 @@ def _complete_view_kind(command: re.Match[str]) -> str:
         return PARTIAL_VIEW
     # TYPE(QCLUSTER) is not a filter: it turns DISPLAY QUEUE(*) into DISPLAY QCLUSTER(*). Any other
     # filter or type makes the view partial, and so does DISPLAY QUEUE(*) without a type.
-    types = {filters.pop(key) for key in _TYPES if key in filters}
+    types = {filters.pop(key) for key in among(_TYPES, filters)}
     if filters or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
         return PARTIAL_VIEW
     return _OBJECTS.get(word, "queue")
@@ -403,7 +400,6 @@ class _Request(NamedTuple):
         return bool(self.subjects) and not (self.by_name or self.by_filter)
 
     def captures(self, line: int, *, whole: bool) -> list[Captured]:
-        """Return an event for each subject, which records whether MQ listed it in full."""
         return [Captured(line, subject, whole=whole) for subject in self.subjects]
 
 
@@ -502,7 +498,6 @@ def _is_reply(event: Event, subject: str) -> bool:
 
 
 def _subjects_of_dump(state: FileState) -> list[str]:
-    """Return the subjects that an unfiltered dump lists in full."""
     kinds = {kind for kind, _ in state.objects}
     # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
     if "channel" not in kinds:

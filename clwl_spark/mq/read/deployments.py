@@ -92,7 +92,6 @@ def is_qmgr_name(name: str) -> bool:
 
 
 def is_documentation(name: str) -> bool:
-    """Return whether a file's name shows it to be a README or other documentation."""
     path = PurePath(name.lower())
     return path.suffix in (".md", ".markdown", ".rst", ".adoc", ".html") or path.stem == "readme"
 
@@ -158,7 +157,6 @@ def _resolved_path(relative: str, source: str) -> str:
 
 
 def _add_resource(deployment: Deployment, resource: Mapping[str, Any]) -> None:
-    """Add a QueueManager resource, and the ConfigMap items that it runs as MQSC."""
     spec = resource["spec"]
     settings = spec.get("queueManager") or {}
     # The operator's default is the resource's name, without characters that MQ does not allow.
@@ -196,7 +194,6 @@ def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
 
 
 def _service_environment(service: Mapping[str, Any]) -> Mapping[str, str]:
-    """Return a Compose service's variables, which are a mapping or a list of NAME=value."""
     variables = service.get("environment") or {}
     if not isinstance(variables, list):
         return variables
@@ -306,7 +303,6 @@ def _build_ini(
 
 
 def _is_ini(lines: list[str]) -> bool:
-    """Return whether lines are in ini format: only stanzas, key=value lines and comments."""
     stripped = (line.strip("\ufeff").strip() for line in lines)
     filled = (line for line in stripped if line and not line.startswith(_COMMENTS))
     # An ini file starts with a stanza's heading, such as "AutoCluster:".
@@ -317,7 +313,6 @@ def _is_ini(lines: list[str]) -> bool:
 
 
 def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]]:
-    """Return the cluster and full repositories in qm.ini's AutoCluster stanza; raise if invalid."""
     keys = [*_KEYS, *chain(*_PAIRS)]
     unknown = sorted(entries.keys() - {key.upper() for key in keys})
     if unknown:
@@ -329,7 +324,6 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
 
 
 def _parse_repositories(entries: Mapping[str, str]) -> dict[str, str]:
-    """Return the connection name of each full repository in an AutoCluster stanza."""
     repositories = {}
     for name_key, conname_key in _PAIRS:
         name = entries.get(name_key.upper(), "")
@@ -414,7 +408,6 @@ def _expand_command(script: ScriptCommand, member: UniformMember) -> Iterator[Sc
 
 
 def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
-    """Return whether a command defines the member's CLUSRCVR in the uniform cluster."""
     return (
         command is not None
         and (command.verb, channel_type(command)) == ("DEFINE", "CLUSRCVR")
@@ -456,14 +449,11 @@ def _automatic_senders(
 
 
 def _fill_inserts(script: ScriptCommand, variables: Mapping[str, str]) -> ScriptCommand:
-    """Replace known variables, such as +QMNAME+, in an MQSC command. Values keep their case."""
-
     def value_of(insert: re.Match[str]) -> str:
         """Return a variable's value with its quotes doubled. An unknown one stays as it is."""
         return variables.get(insert[1].upper(), insert[0]).replace("'", "''")
 
     def filled(value: re.Match[str]) -> str:
-        """Fill in the variables of one attribute value, which may be quoted or not."""
         quoted, unquoted = value.groups()
         if quoted or not INSERT.search(unquoted):
             return INSERT.sub(value_of, value[0])

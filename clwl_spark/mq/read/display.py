@@ -306,14 +306,12 @@ def _ends_search(line: str) -> bool:
 
 
 def _is_malformed_attribute(line: str) -> bool:
-    """Return whether a line has an MQ attribute in a form that MQ does not print."""
     word = _MALFORMED.match(line)
     # The keyword is in the pattern's first group if it has parentheses, and else in the second.
     return word is not None and (word[1] or word[2]).upper() in EVERY_KEYWORD
 
 
 def _end_of_malformed(lines: Sequence[str], index: int) -> int:
-    """Return the index of the next line that is not a displayed attribute, even a malformed one."""
     while index < len(lines) and (
         _is_malformed_attribute(lines[index]) or _PLAIN.match(lines[index])
     ):
@@ -344,7 +342,6 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
 
 
 def _begins_attribute(line: str) -> bool:
-    """Return whether a line's first word is a known MQSC attribute keyword."""
     word = _FIRST_WORD.match(line)
     return word is not None and word[1] in EVERY_KEYWORD
 
@@ -388,7 +385,6 @@ def _indent(line: str) -> int:
 
 
 def _has_attribute_at(line: str, column: int) -> bool:
-    """Return whether a second KEYWORD(value) starts at this column of a line of DISPLAY output."""
     # The column must follow a blank, and must not be inside the first attribute's value.
     is_boundary = (
         len(line) > column and line[column - 1] == " " and not ends_inside_value(line[:column])
@@ -398,7 +394,6 @@ def _has_attribute_at(line: str, column: int) -> bool:
 
 @lru_cache(maxsize=4096)
 def _is_two_column_line(line: str, column: int) -> bool:
-    """Return whether a DISPLAY line has exactly two attributes, the second at this column."""
     return _has_attribute_at(line, column) and (
         len(parse_attribute_pairs(line[:column])) == len(parse_attribute_pairs(line[column:])) == 1
     )
@@ -406,7 +401,6 @@ def _is_two_column_line(line: str, column: int) -> bool:
 
 @lru_cache(maxsize=4096)
 def _parse_columns(line: str, column: int) -> Pairs:
-    """Parse a line of runmqsc's two-column DISPLAY output into (keyword, value) pairs."""
     pairs: Pairs = []
     halves = (line[:column], line[column:]) if _has_attribute_at(line, column) else (line,)
     for half in halves:
@@ -446,7 +440,6 @@ _GROUP_FRAME: Final = re.compile(r"-{8}|\b(?:Name\s+Num|Db2|Connection)\b|^\s*$"
 
 
 def is_zos_display(code: str) -> bool:
-    """Return whether a z/OS message ID introduces displayed objects."""
     return code in ("CSQM201I", _GROUP_REPORT) or code.startswith("CSQM4")
 
 
@@ -523,7 +516,6 @@ def _read_group_members(
 
 
 def _ends_zos_message(line: str) -> bool:
-    """Return whether a line is a z/OS message's END line, or starts the next message."""
     if "END" in line and _END.match(line):
         return True
     return "CSQ" in line and MESSAGE.match(line) is not None

@@ -45,7 +45,6 @@ class Dump(NamedTuple):
 
     @property
     def is_filtered(self) -> bool:
-        """Whether the dump was limited to some names or types of objects."""
         return has_filter(self.command)
 
     @property
@@ -64,7 +63,6 @@ def has_filter(command: str) -> bool:
 
 
 def find_dumps(text: str) -> Iterator[Dump]:
-    """Yield each dump of a file. It ends where the next one starts."""
     headers = list(_HEADER.finditer(text))
     ends = [*(header.start() for header in headers[1:]), len(text)]
     for header, end in zip(headers, ends, strict=False):

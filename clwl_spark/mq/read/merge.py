@@ -80,7 +80,6 @@ def _group_by_key(rows: Iterable[SourcedRow]) -> Iterable[list[SourcedRow]]:
 
 
 def _row_key(row: SourcedRow) -> Key:
-    """Return a topology row's table name and primary key values, as one tuple."""
     return (row.table, *map(row.values.__getitem__, KEYS[row.table]))
 
 
@@ -101,15 +100,11 @@ def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
 
 
 def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
-    """Merge several files' rows for one MQ object into one; add conflicts to `rejects`."""
     return reduce(partial(_merge_pair, rejects=rejects), rows)
 
 
 def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
-    """Merge two files' rows for the same MQ object, by the rules of their table.
-
-    `old` is the result so far, and `row` is the next row. Conflicts are added to `rejects`.
-    """
+    """Merge two files' rows for the same MQ object, by the rules of their table."""
     # One complete capture of a subject is enough.
     if row.table == "captures":
         return old if old.values["whole"] else row
@@ -258,7 +253,6 @@ def _status_tier(row: SourcedRow) -> int:
 
 
 def _status_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
-    """Build the reject for two statuses of one channel, of which either can be the current one."""
     reason = (
         f"the files disagree about channel {new.values['channel']} on {new.values['qmgr']}: "
         f"{column} is {new.values[column]!r} at {new.file}:{new.line} and {old.values[column]!r} "

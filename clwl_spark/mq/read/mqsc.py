@@ -356,7 +356,6 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
 
 
 def parsed_commands(scripts: Iterable[ScriptCommand]) -> Iterator[tuple[ScriptCommand, Command]]:
-    """Yield each deferred command as it was written and in its parsed form."""
     for script in scripts:
         try:
             yield script, parse_command(script.text, lenient=True)

@@ -29,8 +29,8 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.texts import FileReading, all_qmgrs, all_states, parse_file
 from clwl_spark.mq.read.uniform import apply_to_members
-from clwl_spark.mq.text.lists import other_than
-from clwl_spark.rows import group_by, only_keys, without_empty, without_keys, without_nulls
+from clwl_spark.mq.text.lists import among, only_name, other_than
+from clwl_spark.rows import group_by, only_keys, pick, without_empty, without_keys, without_nulls
 
 _TO: Final = re.compile(
     r"(.*?)[._]?(?<![A-Za-z0-9])TO[._](.+)|([^._]+)[._]([^._]+)|([^.]+)\.([^.]+)"
@@ -100,12 +100,10 @@ def _all_objects(readings: Iterable[FileReading]) -> list[Definition]:
 
 
 def _values_of(objects: Iterable[Definition], *keywords: str) -> set[str]:
-    """Return the objects' values of some attributes, except blanks."""
     return {each.attributes.get(keyword, "") for each in objects for keyword in keywords} - {""}
 
 
 def _addressed_qmgrs(objects: Iterable[Definition]) -> set[str]:
-    """Return the queue managers that objects send to."""
     return _values_of(objects, "RQMNAME", "DESTQMGR")
 
 
@@ -114,7 +112,6 @@ def _names_of_type(objects: Iterable[Definition], *subtypes: str) -> set[str]:
 
 
 def _each_shares_a_cluster(scripts: Iterable[FileReading]) -> bool:
-    """Return whether every script has a CLUSRCVR in a cluster that another script joins too."""
     clusters_by_script = [
         {each.attributes.get("CLUSTER", "") for each in with_subtype(objects, "CLUSRCVR")}
         for objects in map(file_objects, scripts)
@@ -139,7 +136,6 @@ def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
 
 
 def _is_word_of(name: str, text: str) -> bool:
-    """Return whether a name occurs in a text with no letter or digit next to it."""
     return bool(re.search(rf"(?<![A-Za-z0-9]){re.escape(name)}(?![A-Za-z0-9])", text))
 
 
@@ -153,7 +149,7 @@ def name_in_channels(objects: Sequence[Definition]) -> str:
     names = set(map(_name_in_cluster_receiver, with_subtype(objects, "CLUSRCVR")))
     for channel in with_subtype(objects, *MESSAGE_CHANNEL_TYPES):
         names |= _name_of_own_end(channel)
-    name = names.pop() if len(names) == 1 else ""
+    name = only_name(names)
     return name if QMGR_NAME.fullmatch(name) else ""
 
 
@@ -261,8 +257,7 @@ class Owners:
         # This step also collects notes on which shared scripts were applied to which members.
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
         if known:
-            nameless = self._nameless_scripts()
-            self._assign_owners({source: known[source] for source in nameless if source in known})
+            self._assign_owners(pick(known, among(self._nameless_scripts(), known)))
         scripts = self._nameless_scripts()
         # A file's name counts only if there are other files to compare it with.
         if scripts and len(self.readings) > 1:
@@ -353,8 +348,7 @@ class Owners:
             names |= _qmgrs_reached_through(receivers, file_objects(self.trial(reading)))
         # A name that this script defines is an alias or a transmission queue here. Its messages
         # only pass through, so it is not this queue manager's own name.
-        names -= by_name(defined).keys()
-        return names.pop() if len(names) == 1 else ""
+        return only_name(names - by_name(defined).keys())
 
     def trial(self, reading: FileReading) -> FileReading:
         """Return a parsed MQSC script whose objects can be inspected even without a queue manager.
@@ -380,7 +374,6 @@ class Owners:
         }
 
     def _assign_owners(self, owners: Mapping[str, Owner]) -> None:
-        """Read each script again for its inferred queue managers, and record the inference."""
         readings = []
         for original in self.readings:
             # A file without an inferred owner stays as it is. Any other gives one reading per
@@ -402,7 +395,6 @@ class Owners:
         self.inferred |= owners
 
     def _owners_by_mounts(self) -> dict[str, Owner]:
-        """Assign each script to the queue managers whose deployment mounts it."""
         mounts: list[tuple[str, Mount]] = []
         items: list[Item] = []
         for reading in self.readings:
@@ -467,7 +459,6 @@ class Owners:
         return qmgrs_by_folder
 
     def _owners_by_channels(self) -> dict[str, Owner]:
-        """Assign each script to the queue manager that its channels are named after."""
         scripts = self._nameless_scripts()
         declared = self.declared_names()
         # If the files declare only one queue manager and the scripts fit it, that is more certain
@@ -647,7 +638,6 @@ def _owner_by_mounts(
 
 
 def _unmounted_lines(qmgr: str, users_by_part: Mapping[range, Sequence[str]]) -> set[int]:
-    """Return the lines of the ConfigMap items that a queue manager does not mount."""
     return {line for part, users in users_by_part.items() if qmgr not in users for line in part}
 
 
@@ -663,11 +653,10 @@ def _item_users(item: Item, mounts: Sequence[tuple[str, Mount]]) -> list[str]:
             shared_folder = os.path.commonpath([f"/{mounting_file}", f"/{item.file}"])
             depth = len(PurePath(shared_folder).parts)
             users_by_depth.setdefault(depth, []).append(mount.qmgr)
-    return users_by_depth[max(users_by_depth)] if users_by_depth else []
+    return users_by_depth.get(max(users_by_depth, default=0), [])
 
 
 def _is_nameless(reading: FileReading) -> bool:
-    """Return whether a file is a script whose queue manager is still unknown."""
     # A reading has an `error` if it needs a queue manager and names none. A script with only client
     # channels, listeners and CHLAUTH rules has no error. Instead, its commands are counted as
     # skipped (`needless`), and it has no queue manager's state.

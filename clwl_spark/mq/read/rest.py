@@ -80,20 +80,16 @@ _QUEUE: Final = {
 _CHANNEL: Final = {
     "name": "CHANNEL",
     "type": "CHLTYPE",
-    **{
-        f"{kind}.{name}": keyword
-        for kind in ("sender", "server")
-        for name, keyword in (("transmissionQueueName", "XMITQ"), ("connection", "CONNAME"))
-    },
-    **{
-        f"{kind}.{name}": keyword
-        for kind in ("clusterSender", "clusterReceiver")
-        for name, keyword in (
-            ("clusterName", "CLUSTER"),
-            ("clusterNamelist", "CLUSNL"),
-            ("connection", "CONNAME"),
-        )
-    },
+    "sender.transmissionQueueName": "XMITQ",
+    "sender.connection": "CONNAME",
+    "server.transmissionQueueName": "XMITQ",
+    "server.connection": "CONNAME",
+    "clusterSender.clusterName": "CLUSTER",
+    "clusterSender.clusterNamelist": "CLUSNL",
+    "clusterSender.connection": "CONNAME",
+    "clusterReceiver.clusterName": "CLUSTER",
+    "clusterReceiver.clusterNamelist": "CLUSNL",
+    "clusterReceiver.connection": "CONNAME",
     "clusterRouting.networkPriority": "NETPRTY",
     "clusterRouting.workloadPriority": "CLWLPRTY",
     "clusterRouting.workloadRank": "CLWLRANK",
@@ -186,7 +182,6 @@ def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str
 
 
 def _to_mqsc_value(keyword: str, value: object) -> str:
-    """Convert a REST value to the form that DISPLAY prints."""
     if isinstance(value, list):
         return ",".join(map(_format_address, value))
     text = str(value).strip()
@@ -198,7 +193,6 @@ def _to_mqsc_value(keyword: str, value: object) -> str:
 
 
 def _format_address(part: object) -> str:
-    """Format one item of a REST connection list as host(port)."""
     if not isinstance(part, dict):
         return str(part).strip()
     host = str(part.get("host", ""))
@@ -275,7 +269,6 @@ def _decode_until_broken(text: str) -> tuple[list[JsonItem], int]:
 
 
 def _skip_separators(text: str, at: int) -> int:
-    """Return the offset of the next JSON value, after any blanks and commas."""
     return cast("re.Match[str]", _BLANK.match(text, at)).end()  # It matches any text.
 
 
@@ -320,7 +313,6 @@ def _payload_keys(document: object) -> list[str]:
 
 
 def _holds_items(value: object) -> bool:
-    """Return whether a JSON value contains MQ objects or replies at any depth."""
     if not isinstance(value, list):
         return bool(_payload_keys(value))
     rows = json_objects(value)
@@ -477,7 +469,6 @@ def _end_of_response(lines: Sequence[str], index: int) -> int:
 
 
 def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
-    """Yield the MQ objects, commands or failures that one item of REST API JSON describes."""
     item = located.item
     if isinstance(item, UnreadableText):
         yield UnreadableText(line, item.text, item.reason)
@@ -506,7 +497,6 @@ def _object_events(item: dict[str, Any], list_name: str, line: int) -> Iterator[
 
 
 def _is_collector_record(item: Mapping[str, object]) -> bool:
-    """Return whether `clwl collect` wrote an object, for a failure or to introduce some replies."""
     has_its_keys = GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
     return has_its_keys and isinstance(item.get("qmgr"), str)
 
@@ -549,7 +539,6 @@ def _read_code(item: Mapping[str, object], key: str) -> int:
 
 
 def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
-    """Convert a failed REST command reply or an HTTP error body to its text and reason code."""
     errors = item.get("error")
     if isinstance(errors, list) and errors and isinstance(errors[0], dict):
         item = errors[0]
@@ -599,7 +588,6 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
 
 
 def _to_attributes(parameters: Mapping[str, object]) -> Attributes:
-    """Convert a REST reply's parameters to MQSC: upper-case keys, joined lists, '' for null."""
     return {
         str(key).upper(): ",".join(str(part).strip() for part in value)
         if isinstance(value, list)

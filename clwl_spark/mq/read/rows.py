@@ -157,7 +157,6 @@ def resolve_namelist(namelist: str, keyword: str, context: QmgrContext) -> list[
 
 
 def missing_namelist_error(namelist: str, keyword: str, qmgr: str) -> StatementError:
-    """Build the error for a CLUSNL or REPOSNL that names a namelist which no file defines."""
     return StatementError(
         f"{keyword}({namelist}) refers to a namelist that none of the files for {qmgr} defines. "
         "Add its DEFINE NAMELIST command, or ingest a full dmpmqcfg dump"
@@ -366,7 +365,6 @@ def _displayed_columns(
 
 
 def _clusqmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the cluster channel, QMID and channel status in one DISPLAY CLUSQMGR record."""
     qmgr = attributes.get("CLUSQMGR", "")
     # MQ uses such a name until a manually defined CLUSSDR has reached its queue manager.
     if qmgr.startswith(TEMPORARY_NAMES):
@@ -407,13 +405,11 @@ def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _status_columns(attributes: Attributes, table: str = "channel_status") -> dict[str, object]:
-    """Return a channel's displayed status, XMITQ and backlog as columns. A blank becomes null."""
     row = values.convert_attributes(table, attributes)
     return {column: None if value == "" else value for column, value in row.items()}
 
 
 def _channel_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a DISPLAY CHSTATUS record, unless it is saved status."""
     if attributes.get("CHLTYPE") not in STORED_CHANNEL_TYPES or "SAVED" in attributes:
         # Saved status describes an instance that no longer runs.
         return
@@ -470,7 +466,6 @@ def _queue_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
 
 
 def _application_status_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the table name and row for a DISPLAY APSTATUS record; raise if it is incomplete."""
     table = "application_status"
     status_type = attributes["TYPE"].upper()
     if status_type not in values.SUBJECTS or not attributes.get("APPLNAME"):

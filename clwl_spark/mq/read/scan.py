@@ -153,7 +153,6 @@ def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
 
 
 def _split_pipelines(tokens: Sequence[str]) -> list[list[list[str]]]:
-    """Split a shell command into pipelines, each a list of stages, each a list of words."""
     pipelines: list[list[list[str]]] = [[[]]]
     for word in tokens:
         stages = pipelines[-1]
@@ -271,7 +270,6 @@ def _mqsc_scalars(text: str) -> Iterator[_Scalar]:
 
 
 def _is_folded_mqsc(key: str, token: yaml.ScalarToken) -> bool:
-    """Return whether a YAML value has an MQSC command, and is not a literal block (`|`)."""
     # Only a plain scalar has no `style`. That of a folded block is ">".
     is_multiline = token.style == ">" or (token.style and "\n" in token.value)
     may_be_script = "mqsc" in key or bool(is_multiline)
@@ -377,7 +375,6 @@ def _without_split_secrets(events: Iterable[Event]) -> Iterator[Event]:
 
 
 def _binary_file_reason(text: str) -> str:
-    """Return an error message that says why a binary file is not readable MQSC, and what to do."""
     compression = detect_compression(text)
     if compression == "ZIP":
         return "this is an Office document or another ZIP file; save its contents as plain text"
@@ -406,11 +403,11 @@ def _scan_lines(lines: Lines) -> Iterator[Event]:
     notes: Attributes = {}
     while index < len(lines):
         match = _LINE.match(lines[index])
-        # The name of the pattern's group that matched says what kind of line this is.
-        kind = (match.lastgroup or "") if match else ""
         if match:  # Blank lines and comments have no reader, and are skipped.
+            kind = match.lastgroup or ""  # The group that matched names the kind of line.
             events, next_index = _READERS.get(kind, _skip_line)(lines, index, match)
         else:
+            kind = ""
             events, next_index = (
                 read_embedded_response(lines, index)
                 or _read_log_entry(lines, index)
@@ -473,7 +470,6 @@ def _read_log_entry(lines: Lines, index: int) -> ScanResult | None:
 
 
 def _read_other_line(lines: Lines, index: int) -> list[Event]:
-    """Look for a queue manager's name in a non-MQSC line, such as a runmqsc call or REST URL."""
     line = lines[index]
     call = find_runmqsc_call(line)
     if call:
@@ -499,14 +495,12 @@ def _skip_line(_lines: Lines, index: int, _match: Match) -> ScanResult:
 
 
 def _read_session_start(_lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read the line that names the queue manager of a dump or a runmqsc session."""
     origin = "dump" if match["dump"] else "session"
     name = match["dump"] or match["session"].removesuffix(".")
     return [SessionStart(index + 1, name.strip("'\""), origin)], index + 1
 
 
 def _read_dump_command(_lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read the dmpmqcfg command in a dump's header, which shows whether the dump is complete."""
     return [Captured(index + 1, DUMP, whole=not has_filter(match["issued"]))], index + 1
 
 
@@ -562,7 +556,6 @@ def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Parse a line that starts with a word as an MQSC command, a z/OS message or other text."""
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
     if not _is_command(verb, line):
@@ -591,7 +584,6 @@ def _is_command(verb: str, line: str) -> bool:
 
 
 def _read_amq_message(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read an AMQ message: the header of displayed objects, or the result of a command."""
     line = lines[index]
     code = match["amq"]
     displayed, end = read_amq_objects(lines, index, code)
@@ -610,7 +602,6 @@ def _read_amq_message(lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read a z/OS message: displayed objects, a queue manager's name, or a command's result."""
     # The second group of `display.MESSAGE` is the message's ID, such as CSQM401I.
     code = match[2]
     if display.is_zos_display(code):
@@ -627,7 +618,6 @@ def _read_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:
 
 
 def _read_logged_zos_message(lines: Lines, index: int, match: Match) -> ScanResult:
-    """Read a z/OS message that follows the columns of a system log."""
     message = display.MESSAGE.match(lines[index])
     return _read_zos_message(lines, index, message) if message else _skip_line(lines, index, match)
 

@@ -43,6 +43,7 @@ from clwl_spark.mq.read.records import (
 )
 from clwl_spark.mq.read.scan import opens_session
 from clwl_spark.mq.read.values import USED
+from clwl_spark.mq.text.lists import only_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +109,6 @@ def _section_names(sections: Sequence[Section], observer: str | None) -> list[st
 
 
 def _opens_several_qmgrs(sections: Sequence[Section]) -> bool:
-    """Return whether a transcript shows runmqsc being ended and run on another queue manager."""
     hints = {section.hint for section in sections} - {""}
     return len(hints) > 1 and any(section.follows_end for section in sections)
 
@@ -149,7 +149,7 @@ def _qmgr_from_clusrcvr(events: Iterable[Event]) -> str:
         for event in of_type(events, DisplayObject)
         if event.kind == "clusqmgr" and event.attributes.get("DEFTYPE") == "CLUSRCVR"
     }
-    return names.pop() if len(names) == 1 else ""
+    return only_name(names)
 
 
 def _qmgr_from_output(sections: Iterable[Section]) -> str:
@@ -165,10 +165,7 @@ def _qmgr_from_output(sections: Iterable[Section]) -> str:
         # DISPLAY PUBSUB also names parents and children. TYPE(LOCAL) is the queue manager itself.
         if event.kind == "qmstatus" or event.attributes.get("TYPE") == "LOCAL":
             displayed_names.add(event.attributes.get("QMNAME", ""))
-    for names in (displayed_names - {""}, command_prefixes - {""}):
-        if len(names) == 1:
-            return names.pop()
-    return ""
+    return only_name(displayed_names - {""}) or only_name(command_prefixes - {""})
 
 
 _OBJECTS: Final = OBJECTS.keys() | OTHER_OBJECTS
@@ -261,10 +258,7 @@ def _is_echo(event: Event) -> TypeGuard[ScriptCommand]:
 
 
 def _starts_statement(event: Event, *, has_echoes: bool) -> bool:
-    """Return whether an event is a new command, a displayed object or the boundary of a session.
-
-    `has_echoes` means that the file has runmqsc's numbered echoes of commands.
-    """
+    """Return whether an event is a new command, a displayed object or the boundary of a session."""
     if isinstance(event, ScriptCommand):
         # MQ's syntax help has lines that look like commands, but only an echo has a number.
         return bool(event.number) or not has_echoes
@@ -283,17 +277,14 @@ def _normalized_change(line: str) -> str:
 
 def _stray_attribute_reason(line: str) -> str:
     """Return why a line of attributes outside any command is rejected; '' = ignore it."""
-    # The line must have an attribute that affects a row.
-    if _MEANINGFUL.isdisjoint(_KEYWORD.findall(line)):
-        return ""
+    affects_a_row = not _MEANINGFUL.isdisjoint(_KEYWORD.findall(line))
     # Ignore prose that merely mentions an attribute, and commands such as DISPLAY.
-    if not _ENDS_IN_VALUE.search(line) or _OTHER_COMMAND.search(line):
+    if not affects_a_row or not _ENDS_IN_VALUE.search(line) or _OTHER_COMMAND.search(line):
         return ""
     return "this attribute is outside any command or displayed object; remove the text before it"
 
 
 def _is_mq_content(event: Event) -> bool:
-    """Return whether a parsed piece of a file is an MQSC command or MQ's output, not other text."""
     if isinstance(event, ScriptCommand):
         return is_mqsc_command(event.text)
     return not isinstance(event, OtherLine | UnreadableText | QmgrHint)
@@ -322,7 +313,6 @@ def _line_reject(source: str, event: OtherLine | QmgrHint | ScriptCommand, reaso
 
 
 def reject_unknown_types(events: Sequence[Event], source: str) -> list[Reject]:
-    """Return rejects for commands whose object type MQ does not have."""
     rejects: list[Reject] = []
     for script in of_type(events, ScriptCommand):
         try:
@@ -380,7 +370,6 @@ def _is_end(command: ScriptCommand) -> bool:
 
 
 def _restarts_runmqsc(section: Section) -> bool:
-    """Return whether a section is a new run of runmqsc, which cancels an earlier END."""
     return section.follows_end or section.origin in RUNS
 
 
@@ -448,7 +437,6 @@ def _section_started_by(current: Section, event: Event, number: int) -> Section 
 
 
 def _ends_run(run: Section, event: Event) -> bool:
-    """Return whether a line ends a runmqsc session: its summary, or its here-document's end."""
     if isinstance(event, OtherLine):
         return bool(run.terminator) and event.text.strip() == run.terminator
     return isinstance(event, SessionEnd)
@@ -532,7 +520,6 @@ def _cut_after_end(
 
 
 def _split_at_end(events: tuple[Event, ...]) -> tuple[tuple[Event, ...], tuple[Event, ...]]:
-    """Return the events before the first END, and those from it onwards."""
     for index, event in enumerate(events):
         if isinstance(event, ScriptCommand) and _is_end(event):
             return events[:index], events[index:]

@@ -85,10 +85,7 @@ def authorities_deleted_with(script: ScriptCommand, kind: str, name: str) -> lis
 
 
 def _check_allowed(value: str, allowed: frozenset[str], what: str) -> None:
-    """Raise `StatementError` if a value is neither blank nor one of the allowed ones.
-
-    `what` names the value in the error message.
-    """
+    """Raise `StatementError` if a value is neither blank nor one of the allowed ones."""
     if value and value.upper() not in allowed:
         raise StatementError(f"{what} {value} is not one of {', '.join(sorted(allowed))}")
 
@@ -137,7 +134,6 @@ class _AuthorityRecord(NamedTuple):
 
 
 def authority_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
-    """Apply a queue manager's AUTHREC changes in order, and yield a row per remaining record."""
     records: dict[AuthorityKey, _AuthorityRecord] = {}
     for state in states:
         for change in state.authorities:
@@ -154,7 +150,6 @@ def authority_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
 def _apply_authority_change(
     records: dict[AuthorityKey, _AuthorityRecord], change: AuthorityChange, source: str
 ) -> None:
-    """Set or delete authority records in place. `source` is the file that has the change."""
     if not change.key.entity:  # The records of all entities are deleted.
         for other in list(records):
             if (other.profile, other.objtype) == (change.key.profile, change.key.objtype):
@@ -190,13 +185,11 @@ def _existing_key(key: AuthorityKey, existing: Iterable[AuthorityKey]) -> Author
 
 
 def _is_for_qmgr(key: AuthorityKey) -> bool:
-    """Return whether an authority record is about access to the queue manager itself."""
     # The profile @class is about creating objects of a type, and is a record of its own.
     return key.objtype == "QMGR" and key.profile.lower() != _CLASS
 
 
 def _parse_authorities(objtype: str, text: str) -> frozenset[str]:
-    """Parse a comma-separated list of authorities. For queues, expand groups such as ALLMQI."""
     authorities = frozenset(part.strip().strip("'") for part in text.upper().split(",")) - {""}
     # NONE grants nothing, so it is not stored.
     return (
@@ -220,7 +213,6 @@ def is_rule_command(text: str) -> bool:
 
 
 def parse_rule_command(script: ScriptCommand) -> RuleChange:
-    """Parse SET CHLAUTH. Raise `StatementError` if MQ would reject it."""
     check_complete(script)
     raw = parse_raw_attributes(_CHLAUTH_COMMAND.sub("", script.text, count=1))
     unknown = raw.keys() - DISPLAYED_KEYWORDS[CHLAUTH]
@@ -281,7 +273,6 @@ def _enumerated_value(attributes: Attributes, keyword: str, allowed: Sequence[st
 
 
 def _format_list(items: Iterable[str]) -> str:
-    """Format names as a sorted, comma-separated MQSC list, without blanks or duplicates."""
     return ",".join(map(quote_value, sorted({*items} - {""})))
 
 
@@ -295,7 +286,6 @@ def rule_name(rule: RuleChange) -> str:
 
 
 def applies_to_rule(change: RuleChange, name: str) -> bool:
-    """Return whether a SET CHLAUTH command affects the rule of this name."""
     target = rule_name(change)
     # REMOVEALL affects every rule of its profile and TYPE, which are the name's first two words.
     return (
@@ -365,7 +355,6 @@ def _lists_all_rules(state: FileState) -> bool:
 def _update_rules(
     rules: dict[str, tuple[RuleChange, str]], change: RuleChange, source: str
 ) -> None:
-    """Apply a SET CHLAUTH from the file `source` to the rules, in place."""
     if change.action == "REMOVEALL":
         for name in list(rules):
             if applies_to_rule(change, name):

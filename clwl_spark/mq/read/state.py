@@ -68,7 +68,7 @@ from clwl_spark.mq.read.values import interpreted_attributes, misspelling_of
 from clwl_spark.mq.syntax import TYPES
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
-from clwl_spark.rows import only_keys
+from clwl_spark.rows import only_keys, pick
 
 _CHANNEL_TYPES: Final = TYPES["channel"]
 _INSERT: Final = re.compile(r"\+[A-Z][A-Z0-9_]*\+")
@@ -238,7 +238,6 @@ def _apply_deferred_define(
 
 
 def _undefined_object_error(what: str, kind: str) -> StatementError:
-    """Build the error for an MQSC ALTER or LIKE of an object that no file has defined yet."""
     reason = (
         f"{what} cannot be applied, because the object is not defined in this file or an earlier "
         "one"
@@ -251,7 +250,6 @@ def _undefined_object_error(what: str, kind: str) -> StatementError:
 def _define_like(
     state: FileState, owner: FileState, command: Command, script: ScriptCommand
 ) -> None:
-    """Apply a DEFINE whose LIKE object is defined in another file, `owner`."""
     key = (command.kind, command.attributes["LIKE"])
     own_version = state.objects.get(key)
     # Copy the LIKE object into this file, where the DEFINE looks for it. It is marked as implied,
@@ -265,7 +263,6 @@ def _define_like(
 
 
 def _check_inserts_filled(text: str) -> None:
-    """Raise `StatementError` if a command still has a variable such as +CONNAME+."""
     # A description may mention a variable without needing its value.
     insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
     if not insert:
@@ -319,7 +316,6 @@ def _apply_parsed(state: FileState, command: Command, script: ScriptCommand, *, 
 
 
 def _change_qmgr(state: FileState, command: Command, script: ScriptCommand) -> None:
-    """Apply ALTER QMGR, SUSPEND QMGR or RESUME QMGR."""
     if command.verb == "ALTER":
         _check_values("qmgr", "", command.attributes)
         key = ("qmgr", state.qmgr)
@@ -353,7 +349,6 @@ def _delete(state: FileState, command: Command) -> None:
 def _define_or_alter(
     state: FileState, command: Command, script: ScriptCommand, *, dump: bool
 ) -> None:
-    """Apply an MQSC DEFINE or ALTER to a file's objects; raise if MQ would reject it."""
     old = state.objects.get((command.kind, command.name))
     # `kept` has the attributes that are stored without being interpreted. `notes` has those in the
     # command's comment lines, such as ALTDATE.
@@ -518,7 +513,6 @@ def count_skipped_content(events: Iterable[Event]) -> dict[str, int]:
 
 
 def find_actions(events: Iterable[Event]) -> dict[str, int]:
-    """Return each kind of REFRESH or RESET command in a file, with its first line."""
     lines: dict[str, int] = {}
     for script in of_type(events, ScriptCommand):
         if action := action_name(script.text):
@@ -621,7 +615,6 @@ def apply_sections(
 
 
 def _apply_section(section: Section, states: dict[str, FileState], source: str) -> None:
-    """Apply a section to its queue manager's state, which is added to `states` if it is new."""
     state = states.setdefault(section.qmgr, FileState(section.qmgr, source))
     for refusal in of_type(section.events, RefusedDisplay):
         if refusal.table:
@@ -760,7 +753,6 @@ def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
 
 
 def _used_attributes(record: Attributes) -> Attributes:
-    """Select the displayed attributes that clwl interprets, as a command would write them."""
     attributes = only_keys(record, values.USED) | values.normalize_trigger(record)
     # TARGQ is the older name of TARGET.
     if "TARGQ" in attributes:
@@ -774,7 +766,6 @@ def _used_attributes(record: Attributes) -> Attributes:
 
 
 def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
-    """Note a displayed object's unknown attributes, and add rejects for misspelt ones."""
     for keyword in sorted({*record.attributes} - EVERY_KEYWORD):
         if not record.attributes[keyword]:
             continue
@@ -798,21 +789,17 @@ def _in_doubt_attributes(status: Attributes) -> Attributes:
 
 
 def _add_queue_status(state: FileState, record: DisplayObject) -> None:
-    """Record the depth and open handles from DISPLAY QSTATUS or DISPLAY QLOCAL."""
     if record.kind not in _QUEUES or record.attributes.get("CLUSQMGR"):
         return
     # Keep the queue's name and the status attributes that have a column. A record that has none of
     # those attributes, such as a plain definition, gives no status.
     names = ("QUEUE", "QSTATUS", *KEYWORDS["queue_status"].values())
-    attributes = {
-        keyword: record.attributes[keyword] for keyword in among(names, record.attributes)
-    }
+    attributes = pick(record.attributes, among(names, record.attributes))
     if any(map(attributes.get, KEYWORDS["queue_status"].values())):
         state.views.append(DisplayObject(record.line, "qstatus", attributes))
 
 
 def _add_application_status(state: FileState, record: DisplayObject) -> None:
-    """Keep a record of DISPLAY APSTATUS, with the TYPE that releases before 9.2 do not print."""
     attributes = {**record.attributes}
     # Each TYPE has attributes that the others lack, so infer it from those.
     is_local = not attributes.keys().isdisjoint({"CONNTAG", "MOVABLE", "IMMREASN"})
@@ -824,14 +811,12 @@ def _add_application_status(state: FileState, record: DisplayObject) -> None:
 
 
 def _is_queue_status(record: DisplayObject) -> bool:
-    """Return whether a record is from DISPLAY QSTATUS, which can look like a queue's."""
     return record.kind == "qstatus" or (
         record.kind == "queue" and record.attributes.get("TYPE") == "QUEUE"
     )
 
 
 def _add_local_definition(state: FileState, record: DisplayObject) -> None:
-    """Merge a displayed local object's attributes into the file's definition of that object."""
     attributes = record.attributes
     kind = record.kind
     name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)

@@ -97,7 +97,6 @@ def rejection_reason(text: str) -> str:
 
 
 def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
-    """Yield an error text for each MQSC keyword that is repeated, or not valid for this command."""
     verb = command.verb
     kind = command.kind
     subtype = command.subtype
@@ -121,7 +120,6 @@ def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
 
 
 def _invalid_values(command: ParsedCommand) -> Iterator[str]:
-    """Yield an error text for each name or value in an MQSC command that MQ would reject."""
     yield from _invalid_name(command)
     allowed = syntax.parameters(command.verb, command.kind, command.subtype)
     for keyword, text in command.given:
@@ -132,7 +130,6 @@ def _invalid_values(command: ParsedCommand) -> Iterator[str]:
 
 
 def _invalid_name(command: ParsedCommand) -> Iterator[str]:
-    """Yield an error text if MQ would reject the name of a command's object."""
     rule = syntax.NAMES.get(command.kind)
     # START and STOP also take a generic name, such as TO.*.
     is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
@@ -161,7 +158,6 @@ def _invalid_parameter(
 
 
 def _has_misplaced_quote(text: str) -> bool:
-    """Return whether a single value has several parts and a quote, as in DESCR('a' 'b')."""
     before_quote, quote, _ = text.partition("'")
     # A quote within nested parentheses, as in the value NAME('a'), is not a mistake.
     return bool(quote) and "(" not in before_quote and len(LIST_ITEM.findall(text)) > 1
@@ -172,10 +168,7 @@ def _is_system_object(command: ParsedCommand) -> bool:
 
 
 def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[str]:
-    """Yield an error text if an MQSC value is out of range, too long or has invalid characters.
-
-    `what` names the value in the message. It is a keyword, or "the name".
-    """
+    """Yield an error text if an MQSC value is out of range, too long or has invalid characters."""
     # The rule allows certain words, a range of numbers, or both. Otherwise the value is text, and a
     # `length` of 0 means that there is no limit.
     if rule.words or rule.numbers:
@@ -197,7 +190,6 @@ def _allowed_values(rule: syntax.Parameter) -> str:
 
 
 def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
-    """Yield an error text if an MQSC command lacks required keywords."""
     verb = command.verb
     kind = command.kind
     values = command.values
@@ -223,7 +215,6 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
 
 
 def _must_be_complete(command: ParsedCommand) -> bool:
-    """Return whether a command has to state the required keywords itself."""
     values = command.values
     # A topic or subscription that is replaced keeps its topic string.
     keeps_topic = command.kind in ("topic", "sub") and "REPLACE" in values
@@ -259,7 +250,6 @@ def _conditional_keywords(command: ParsedCommand) -> Iterator[list[str]]:
 
 
 def _contradictions(command: ParsedCommand) -> Iterator[str]:
-    """Yield an error text for each combination of values in an MQSC command that MQ rejects."""
     values = command.values
     if values.get("STATUS") == "STOPPED" and (values.get("QMNAME") or values.get("CONNAME")):
         yield "with QMNAME or CONNAME, STATUS must be INACTIVE: MQ cannot stop only one partner"
@@ -272,7 +262,6 @@ def _contradictions(command: ParsedCommand) -> Iterator[str]:
 
 
 def _chlauth_contradictions(command: ParsedCommand) -> Iterator[str]:
-    """Yield what MQ rejects in a CHLAUTH rule of type BLOCKADDR, ADDRESSMAP, USERMAP and so on."""
     values = command.values
     subtype = command.subtype
     if subtype == "BLOCKADDR" and command.name != "*":

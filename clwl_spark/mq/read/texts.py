@@ -78,7 +78,6 @@ class FileReading:
 
     @property
     def qmgrs(self) -> tuple[str, ...]:
-        """The queue managers that the file describes, in order of appearance."""
         return tuple(state.qmgr for state in self.states)
 
 
@@ -156,7 +155,12 @@ def _read_container_logs(
     `logs` maps each container to its text, and to the number that each of its lines has in the
     file. `observer` is used only if exactly one container does not name its queue manager.
     """
-    events_by_container = {name: _log_events(text, lines) for name, (text, lines) in logs.items()}
+    events_by_container = {
+        name: _with_completeness(
+            replace(event, line=lines[event.line - 1]) for event in scan_events(text)
+        )
+        for name, (text, lines) in logs.items()
+    }
     readings = {
         name: _read_events(log_events, source, None)
         for name, log_events in events_by_container.items()
@@ -174,15 +178,7 @@ def _read_container_logs(
     return _combined_reading(source, list(readings.values()))
 
 
-def _log_events(text: str, line_numbers: Sequence[int]) -> list[Event]:
-    """Parse one container's log, and give each event its line number in the combined file."""
-    return _with_completeness(
-        replace(event, line=line_numbers[event.line - 1]) for event in scan_events(text)
-    )
-
-
 def _combined_reading(source: str, parts: Sequence[FileReading]) -> FileReading:
-    """Combine the readings of several containers into that of their file."""
     rejects: list[Reject] = []
     skipped = Counter[str]()
     actions: dict[str, int] = {}

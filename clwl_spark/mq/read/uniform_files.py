@@ -59,7 +59,6 @@ class _File:
 
     @property
     def ini(self) -> Ini:
-        """The file's uniform cluster settings, which are empty if it has none."""
         return self.reading.ini or Ini()
 
     @cached_property
@@ -68,14 +67,12 @@ class _File:
 
     @cached_property
     def channels(self) -> list[Command]:
-        """The file's MQSC commands that define, alter or delete a channel."""
         return [
             command for command in map(parse_channel_command, self.commands) if command is not None
         ]
 
     @cached_property
     def inserts(self) -> set[str]:
-        """The names of the +VARIABLES+, such as QMNAME, that the file's MQSC commands use."""
         return {
             variable.upper()
             for command in self.commands
@@ -128,15 +125,12 @@ class _Cluster:
         return [name for file in self.inis for name in file.ini.repositories]
 
     def inis_of(self, owner: str) -> list[_File]:
-        """Return a member's own ini files, or the shared ones if `owner` is ''."""
         return [file for file in self.inis if file.owner == owner]
 
     def scripts_run_by(self, member: str) -> list[_File]:
-        """Return the shared scripts, followed by the member's own."""
         return [*self.shared_scripts, *(file for file in self.scripts if file.owner == member)]
 
     def is_run_by_member(self, file: _File) -> bool:
-        """Return whether a file is a shared script or a member's own."""
         is_shared = not file.owner and bool(self.members)
         return bool(file.reading.script) and (is_shared or file.owner in self.members)
 
@@ -212,12 +206,7 @@ def _in_run_order(readings: Sequence[FileReading], cluster: _Cluster) -> list[Fi
 
 
 def _without_repeated_reports(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
-    """Clear a shared MQSC script's errors and counts if it was already read for another member.
-
-    A uniform cluster's script is parsed once per member, but should be reported only once.
-
-    `earlier` are the readings that were made for the previous members.
-    """
+    """Clear a shared MQSC script's errors and counts if it was already read for another member."""
     is_repeat = any(other.source == reading.source for other in earlier)
     return replace(reading, rejects=(), needless={}, actions={}) if is_repeat else reading
 
@@ -229,23 +218,14 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     managers, so only the paths of ini files suggest further members.
     """
     files = [file for file in cluster.files if file.reading.ini or file.reading.script]
-    names = _member_names(cluster, models=files if observer is None else cluster.inis)
+    names = [*cluster.given, *cluster.repositories, *_folders_of_qm_ini(cluster)]
+    names = [*names, *_names_like(files if observer is None else cluster.inis, names)]
     _assign_scripts(cluster, names)
     _assign_plain_inis(cluster, names, observer)
     # The owner of an ini file is a member too. So is the owner of a script with a variable, because
     # only members get values. +QMNAME+ is the exception: any queue manager can fill it in.
     further_members = (file.owner for file in files if file.reading.ini or file.inserts - {QMNAME})
     cluster.members = other_than(dict.fromkeys([*names, *further_members]), "")
-
-
-def _member_names(cluster: _Cluster, models: Sequence[_File]) -> list[str]:
-    """Return the members that are named by --member, as full repositories, or by files' paths.
-
-    `models` are the files whose paths are compared. If the known member QM1 has qm1.ini, then a
-    similar file qm3.ini adds QM3.
-    """
-    known = [*cluster.given, *cluster.repositories, *_folders_of_qm_ini(cluster)]
-    return [*known, *_names_like(models, known)]
 
 
 def _assign_scripts(cluster: _Cluster, members: Sequence[str]) -> None:
@@ -280,7 +260,6 @@ def _assign_plain_inis(cluster: _Cluster, members: Sequence[str], observer: str 
 
 
 def _name_pattern(name: str) -> re.Pattern[str]:
-    """Compile a pattern that finds a queue manager's name as a word in a path."""
     # MQ names a queue manager's folder with ! for each dot, and & for each slash.
     word = re.escape(name).replace(r"\.", "[.!]").replace("/", "[/&]")
     return re.compile(rf"(?<![A-Za-z0-9]){word}(?![A-Za-z0-9])", re.IGNORECASE)
@@ -391,7 +370,6 @@ def _build_member(
 
 
 def _member_variables(cluster: _Cluster, name: str, auto_cluster: Ini) -> dict[str, str]:
-    """Return the values of a member's inserts. Its own ini files override the shared ones."""
     own_inis = cluster.inis_of(name)
     variables: dict[str, str] = {}
     for file in (*cluster.inis_of(""), *own_inis):
@@ -427,7 +405,6 @@ def _assume_auto_cluster(cluster: _Cluster) -> Ini:
 
 
 def _stated_clusters(files: Sequence[_File]) -> set[str]:
-    """Return the values of the CLUSTER attributes in the files' MQSC, except for variables."""
     return {
         quoted or unquoted.upper()
         for file in files
@@ -443,7 +420,6 @@ def _clusters_in_channel_names(files: Sequence[_File]) -> set[str]:
 
 
 def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[FileReading]:
-    """Parse MQSC scripts as one uniform cluster member runs them, with its variables filled in."""
     # A CLUSSDR that any of the scripts defines replaces the automatic one.
     senders = frozenset(
         command.name

@@ -83,7 +83,6 @@ def intern_columns(columns: frozenset[str]) -> frozenset[str]:
 
 
 def stated_columns(table: str, attributes: Attributes) -> set[str]:
-    """Return a table's columns whose MQSC keywords are in `attributes`, even with blank values."""
     return {column for column, keyword in KEYWORDS[table].items() if keyword in attributes}
 
 
@@ -104,7 +103,6 @@ def check_name(table: str, column: str, value: str) -> str:
 
 
 def check_clusters(attributes: Attributes) -> None:
-    """Raise `StatementError` if an object has both CLUSTER and CLUSNL."""
     cluster = attributes.get("CLUSTER")
     namelist = attributes.get("CLUSNL")
     if cluster and namelist:
@@ -165,7 +163,6 @@ def to_column_value(table: str, column: str, text: str) -> object:
 
 
 def _check_reference(table: str, column: str, value: str, syntax: Text) -> str:
-    """Validate and return an attribute value that names another MQ object; blank is allowed."""
     if syntax is Text.NAME:
         return value and check_name(table, column, value)
     # Otherwise it is a channel name that may have wildcards. "A" lets a blank or a lone * pass.

@@ -92,7 +92,6 @@ class _Unpacker:
     expanded: int = 0
 
     def unpack(self, stream: IO[bytes], name: str, depth: int) -> Iterator[ArchiveMember]:
-        """Yield the files in a stream, unpacking archives and compression recursively."""
         head = stream.read(HEAD_BYTES)
         kind = detect_container(head)
         if depth:
@@ -158,8 +157,6 @@ class _Unpacker:
         return "" if is_hidden else "/".join([archive, *parts])
 
     def _guard_stream(self, contents: IO[bytes], name: str, *, counts: bool = True) -> IO[bytes]:
-        """Wrap a decompressed stream to raise `ArchiveError` on damage and enforce size limits."""
-
         def read(size: int) -> bytes:
             with _reporting_damage(name):
                 data = contents.read(size)
@@ -171,14 +168,12 @@ class _Unpacker:
         return io.BufferedReader(_PrefixedStream(b"", read))
 
     def _check_size(self, expanded: int, compressed: int) -> None:
-        """Raise `LimitError` if an archive's expanded size or compression ratio is too high."""
         if expanded > limits.EXPANDED_BYTES:
             raise self._limit_error(f"{format_limit(limits.EXPANDED_BYTES)} when expanded")
         if expanded > max(limits.EXPANSION_FREE_BYTES, limits.EXPANSION_RATIO * compressed):
             raise self._limit_error(f"{limits.EXPANSION_RATIO} times its size when expanded")
 
     def _limit_error(self, limit: str) -> LimitError:
-        """Build the error for an archive that exceeds a safety limit, such as its unpacked size."""
         return LimitError(
             f"the archive {self.name} exceeds the limit of {limit}; if you trust it, unpack it "
             "yourself and pass the folder"
@@ -195,7 +190,6 @@ class _PrefixedStream(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:  # noqa: ANN401  (any writable buffer)
-        """Fill `buffer` from the bytes already read, then from the stream; return the count."""
         size = min(len(buffer), _BLOCK)
         data, self._head = self._head[:size] or self._read(size), self._head[size:]
         buffer[: len(data)] = data
@@ -215,7 +209,6 @@ def _seekable(stream: IO[bytes]) -> Iterator[IO[bytes]]:
 
 @contextmanager
 def _reporting_damage(name: str) -> Iterator[None]:
-    """Convert any error of a decompressor or an archive library to `ArchiveError`."""
     try:
         yield
     except _DAMAGE as error:

@@ -145,7 +145,6 @@ def straighten_names(text: str) -> str:
 
 
 def _without_terminal_codes(text: str) -> str:
-    """Remove ANSI escapes, form feeds and end-of-file marks, and apply backspaces."""
     if "\x1b" in text:
         text = _ESCAPES.sub("", text)
     for _ in range(_MAX_BACKSPACES if "\x08" in text else 0):
@@ -193,7 +192,6 @@ def _replace_typography(line: str, values: re.Pattern[str], quotes: re.Pattern[s
 
 
 def _with_straight_quotes(match: re.Match[str]) -> str:
-    """Return a matched value with ASCII quotes in place of its typographic ones."""
     if match["single"] is not None:
         return f"{match['before']}'{match['single']}'"
     return match[0] if match["double"] is None else f'{match["before"]}"{match["double"]}"'

@@ -57,7 +57,6 @@ class Header:
 
     @property
     def cells(self) -> list[str]:
-        """The CSV header line's cells, including blank ones."""
         return _cells_of(self.text, self.separator)
 
 
@@ -90,7 +89,6 @@ def split_csv_record(record: str, separator: str, quoted_blank: str = "") -> tup
 
 @cache
 def _cell_pattern(separator: str) -> re.Pattern[str]:
-    """Compile a pattern that matches one quoted or plain CSV cell and its separator."""
     mark = re.escape(separator)
     return re.compile(f"{QUOTED}{mark}|([^{mark}]*+){mark}")
 
@@ -283,7 +281,6 @@ class CsvReader:
         return None if are_separate_rows else match
 
     def _is_row(self, line: bytes) -> bool:
-        """Return whether a CSV line has the header's number of cells and something like a time."""
         text = line.decode(errors="replace")
         is_full = len(_cells_of(text, self._separator)) == len(self._names)
         return is_full and bool(_TIME_LIKE.search(text))
@@ -298,7 +295,6 @@ def _record_pattern(separator: str, cell_count: int) -> re.Pattern[bytes]:
 
 
 def _line_count(text: bytes) -> int:
-    """Count the lines, with any line ending, including an unterminated last one."""
     ends = text.count(b"\n")
     if b"\r" in text:
         ends += text.count(b"\r") - text.count(b"\r\n")

@@ -126,7 +126,6 @@ def encoding_problem(data: bytes | mmap, encoding: str | None = None) -> str:
 
 
 def check_encoding_name(encoding: str | None) -> None:
-    """Raise `IngestError` if the value of --encoding is unknown."""
     if encoding:
         _codec(encoding)
 
@@ -187,7 +186,6 @@ def _is_family_of(head: bytes, encoding: str) -> bool:
 
 
 def _count_letters(data: bytes, codec: str) -> int:
-    """Count the letters, digits and blanks, whose bytes differ between ASCII and EBCDIC."""
     return len(re.findall("[A-Za-z0-9 ]", data.decode(codec)))
 
 

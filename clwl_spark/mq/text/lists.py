@@ -1,9 +1,10 @@
 """Select names from a list, and join them for a sentence in the same way everywhere."""
 
-from collections.abc import Container, Iterable
-from typing import Final
+from collections.abc import Collection, Container, Iterable
+from typing import Final, TypeVar
 
 _MAX_NAMES: Final = 5
+_Name = TypeVar("_Name")
 
 
 def join_names(names: Iterable[str]) -> str:
@@ -14,12 +15,17 @@ def join_names(names: Iterable[str]) -> str:
     return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
 
 
-def among(names: Iterable[str], wanted: Container[object]) -> list[str]:
+def among(names: Iterable[_Name], wanted: Container[object]) -> list[_Name]:
     return [name for name in names if name in wanted]
 
 
 def other_than(names: Iterable[str], *excluded: str | None) -> list[str]:
     return [name for name in names if name not in excluded]
+
+
+def only_name(names: Collection[str]) -> str:
+    """Return the name if there is exactly one, and else ''."""
+    return min(names) if len(names) == 1 else ""
 
 
 def and_more(unlisted: int) -> str:

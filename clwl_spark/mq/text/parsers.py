@@ -48,7 +48,6 @@ def load_json(text: str | bytes) -> Any:  # noqa: ANN401  (any JSON value)
 
 
 def json_object(value: object) -> dict[str, Any]:
-    """Return a JSON object as it is, and an empty one for any other value."""
     return value if isinstance(value, dict) else {}
 
 
@@ -153,7 +152,6 @@ class _GuardedLoader(yaml.SafeLoader):
         """The number of values and levels under each complete node."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-        """Build a YAML node, and enforce the limits on size and depth with aliases expanded."""
         event = self.peek_event()  # type: ignore[no-untyped-call]
         mark = event.start_mark
         if isinstance(event, yaml.AliasEvent):
@@ -180,7 +178,6 @@ class _GuardedLoader(yaml.SafeLoader):
         return node
 
     def _count_against_limits(self, values: int, depth: int, mark: yaml.Mark) -> None:
-        """Add to a YAML document's count of values; raise if it is too large or too deep."""
         self._values += values
         self._deepest = max(self._deepest, depth)
         if depth > limits.NESTING:
@@ -193,7 +190,6 @@ class _GuardedLoader(yaml.SafeLoader):
             raise ComposerError(None, None, problem, mark)
 
     def fetch_more_tokens(self) -> None:
-        """Scan more YAML tokens, and report an invalid escape as a YAML error with its position."""
         try:
             super().fetch_more_tokens()
         except (ValueError, OverflowError) as error:  # An escape beyond Unicode.
@@ -201,7 +197,6 @@ class _GuardedLoader(yaml.SafeLoader):
             raise ComposerError(None, None, str(error), mark) from error
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401, FBT001, FBT002
-        """Build a value, and report an invalid date or number as a YAML error."""
         try:
             return super().construct_object(node, deep)
         except (ValueError, LookupError, AttributeError) as error:  # An invalid date or number.

@@ -57,7 +57,6 @@ def read_toml(path: Path) -> tuple[dict[str, Any], str]:
 
 
 def _parse_toml(text: str) -> dict[str, Any]:
-    """Parse TOML, and raise RecursionError if it is nested too deeply."""
     if _LONG_DOTTED_KEY.search(text):
         raise RecursionError
     values = tomllib.loads(text)
@@ -66,7 +65,6 @@ def _parse_toml(text: str) -> dict[str, Any]:
 
 
 def _check_depth(value: object, depth: int = 0) -> None:
-    """Raise RecursionError if parsed TOML is nested deeper than the limit."""
     if depth > limits.NESTING:
         raise RecursionError
     below = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()

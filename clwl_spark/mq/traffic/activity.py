@@ -199,7 +199,6 @@ def _written_at(document: Document, data: Document) -> WrittenAt | None:
 
 
 def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operations) -> None:
-    """Add a row for each open, close, put and end of a unit of work, and count the other calls."""
     rows = operations.rows
     for position, call in enumerate(calls):
         if not isinstance(call, dict):
@@ -258,7 +257,6 @@ def _constant_name(value: object) -> object:
 
 
 def _parse_event(document: Document, data: Document, line: int) -> ActivityEvent:
-    """Read the fields that all calls of a trace event share: who made them, and where."""
     fields = {
         normalize_field_name(name): content
         for name, content in data.items()

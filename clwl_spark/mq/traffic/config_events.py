@@ -89,7 +89,6 @@ def parse_config_change(reason: int, document: Document, data: Document) -> Docu
 
 
 def _columns(table: str, data: Document) -> Iterator[tuple[str, Any]]:
-    """Yield the column and value of each modelled attribute that an event states."""
     if text_field(data, "clusterNamelist"):
         # The event names a namelist, but not its clusters. Null means the object's current ones.
         yield "cluster", None
@@ -129,7 +128,6 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
 
 
 def _plain_value(attribute: Attribute, value: object) -> object:
-    """Convert a field to a number if its attribute takes one, and a list to text with commas."""
     if isinstance(value, list):
         return ",".join(filter(None, (str(item).strip() for item in value)))
     # STRMQOS has words, but an older amqsevt does not know them, and writes their numbers.
@@ -141,7 +139,6 @@ def _plain_value(attribute: Attribute, value: object) -> object:
 
 
 def _word_column(attribute: Attribute, field: str, value: str) -> Iterator[tuple[str, Any]]:
-    """Yield the column and value of an attribute that takes one of a list of words."""
     word = _mqsc_word(value)
     if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
         return

@@ -232,7 +232,6 @@ def parse_metric_count(value: object) -> int:
 
 
 def _required_label(labels: Mapping[str, str], *names: str) -> str:
-    """Return a metric sample's value for the first of these labels that it has, or raise."""
     for name in names:
         if labels.get(name):
             return labels[name]
@@ -297,7 +296,6 @@ _DELTA: Final = frozenset({1, "1", "AGGREGATION_TEMPORALITY_DELTA"})
 
 
 def is_otlp_metrics(document: Document) -> bool:
-    """Return whether a JSON document is a batch of OpenTelemetry metrics."""
     return isinstance(document.get("resourceMetrics"), list)
 
 
@@ -340,5 +338,4 @@ def _point_value(point: Document) -> int:
 
 
 def _point_time(point: Document, field: str) -> datetime:
-    """Read a timestamp of an OpenTelemetry data point. Raise `RecordError` if it is invalid."""
     return otlp_time(point, field, f"the OpenTelemetry data point has no valid {field} timestamp")

@@ -101,7 +101,6 @@ def event_records(document: Document) -> Rows:
 
 
 def _qmgr_event(document: Document, data: Document) -> Iterator[Record]:
-    """Yield a row if a queue manager event reports a failed put, or that it starts or ends."""
     reason = _event_reason(document)
     if reason in FAILED_PUTS or (reason == _NOT_AUTHORIZED and _opens_for_output(data)):
         yield _failed_put(document, data, reason)
@@ -143,7 +142,6 @@ def _performance_event(document: Document, data: Document) -> Iterator[Record]:
 
 
 def _failed_put(document: Document, data: Document, reason: int) -> Record:
-    """Build the `observed_routes` row for a put that an event reports as failed with `reason`."""
     return Record(
         "observed_routes",
         {
@@ -160,7 +158,6 @@ def _failed_put(document: Document, data: Document, reason: int) -> Record:
 
 
 def _channel_event(document: Document, data: Document) -> Iterator[Record]:
-    """Yield a row if a channel event changes the channel's status, or shows a failed start."""
     reason = _event_reason(document)
     qualifier = text_field(data, "reasonQualifier")
     if reason in _STARTED:
@@ -209,7 +206,6 @@ def _failed_start(document: Document, data: Document) -> Iterator[Record]:
 
 
 def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
-    """Return what caused a channel event: a command, the queue manager or a running instance."""
     if reason == _STOPPED_BY_USER:
         return Origin.COMMAND
     # The remaining events say that a channel is activated, or is waiting for an active slot.
@@ -226,7 +222,6 @@ def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
 
 
 def _channel_statistics(document: Document, data: Document) -> Rows:
-    """Return a row of `observed_counts` for each CLUSSDR in a statistics message."""
     channels = json_objects(data.get("chlStatisticsData"))
     senders = [
         channel for channel in channels if text_field(channel, "channelType").upper() == "CLUSSDR"
@@ -235,13 +230,11 @@ def _channel_statistics(document: Document, data: Document) -> Rows:
 
 
 def _queue_statistics(document: Document, data: Document) -> Rows:
-    """Return a row of `observed_counts` for each queue in a statistics message."""
     queues = json_objects(data.get("queueStatisticsData", data.get("qStatisticsData")))
     return _count_records(document, data, queues, _queue_count)
 
 
 def _queue_accounting(document: Document, data: Document) -> Rows:
-    """Return a row of `observed_counts` for each queue that one connection put to."""
     # The name of the list varies by release.
     queues = json_objects(data.get("queueAccountingData", data.get("qAccountingData")))
     counts = _count_records(document, data, queues, _queue_count, ACCOUNTING)
@@ -291,7 +284,6 @@ def _channel_count(statistics: Document) -> Document:
 
 
 def _queue_count(statistics: Document) -> Document:
-    """Return a queue's name and its number of puts, persistent or not."""
     return {
         "object_type": "QUEUE",
         "object_name": _required_field(statistics, "queueName", "qName"),
@@ -327,7 +319,6 @@ _READERS: Final[Mapping[int, Callable[[Document, Document], Rows]]] = {
 
 
 def _required_field(document: Document, *names: str) -> str:
-    """Return the first of an MQ event's named fields that has text, or raise `RecordError`."""
     field = text_field(document, *names)
     if not field:
         raise RecordError(
@@ -337,7 +328,6 @@ def _required_field(document: Document, *names: str) -> str:
 
 
 def _event_qmgr(document: Document, data: Document) -> str:
-    """Return the queue manager in an event's data or source. Reject an event without one."""
     source = json_object(document.get("eventSource"))
     name = text_field(data, "queueMgrName") or text_field(source, "queueMgr")
     if not name:
@@ -365,7 +355,6 @@ def _event_time(document: Document) -> datetime:
 
 
 def _read_local_time(data: Document, date: str, time: str) -> LocalTime:
-    """Parse an MQ event's named date and time fields as a local time, or raise `RecordError`."""
     try:
         return parse_local_time(text_field(data, date), text_field(data, time))
     except RecordError as error:

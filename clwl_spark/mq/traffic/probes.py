@@ -58,7 +58,6 @@ class Operation:
 
 
 def is_probe(document: Document) -> bool:
-    """Return whether a JSON document is dspmqrtj's output."""
     summary = document.get("summary")
     return isinstance(summary, dict) and ("parameters" in summary or "activities" in document)
 
@@ -104,7 +103,6 @@ def probe_items(output: str) -> Items:
 
 
 def _route_records(operations: list[Operation]) -> Iterator[tuple[int, Record]]:
-    """Yield the line and the `observed_routes` row of each put or discard of a probe."""
     for at, operation in enumerate(operations):
         if operation.qmgr and operation.kind in (*_PUT, "DISCARD"):
             later = (operations[position] for position in range(at + 1, len(operations)))
@@ -164,7 +162,6 @@ def _feedback_reason(feedback: str) -> int | None:
 
 
 def _parse_json_operation(one: Document) -> Operation:
-    """Parse one trace-route operation, such as a put or a send, from dspmqrtj's JSON."""
     details = json_object(one.get("details"))
     milliseconds = one.get("epochMilliSec")
     is_topic = text_field(details, "objectType") == "topic"
@@ -241,7 +238,6 @@ def _parse_text_operations(output: str) -> Iterator[Operation]:
 
 
 def _build_operation(line: int, fields: dict[str, str]) -> Operation:
-    """Build a trace-route operation, such as a put or a send, from dspmqrte's text fields."""
     text_fields = {ours: fields.get(name, "") for name, ours in _OPERATION_FIELDS.items()}
     return Operation(
         kind=fields["OperationType"].upper(),

@@ -72,7 +72,6 @@ def is_truncated_document(document: str) -> bool:
 
 
 def _skip_separators(text: str, at: int) -> int:
-    """Return the offset of the next document, after any blanks, commas and list brackets."""
     return cast("re.Match[str]", _BETWEEN.match(text, at)).end()  # It matches any text.
 
 
@@ -148,7 +147,6 @@ def _complete_lines_size(data: Bytes) -> int:
 
 
 def _complete_amqsmon_size(data: Bytes) -> int:
-    """Return the size of amqsmon's output, without the last record if that lacks its end."""
     start = _last_match_offset(_AMQSMON_RECORD, data)
     if start is not None and events.is_truncated_record(decode(data[start:])):
         return start
@@ -269,7 +267,6 @@ def parse_mq_records(text: str, first_line: int = 1, of_file: str = "") -> TextR
 
 
 def _find_text_reader(head: str) -> Callable[[str], Items] | None:
-    """Return the parser for the MQ tool, like amqsmon, whose output starts this way, or None."""
     return next((read for sign, read in _TEXT_READERS if sign.search(head)), None)
 
 
@@ -312,7 +309,6 @@ def _collect_documents(documents: Iterator[JsonItem], text: str, first_line: int
 
 
 def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
-    """Parse an MQ tool's JSON record, and add its rows, errors or skip count to `recorded`."""
     count_before = len(recorded.records) + len(recorded.refused)
     try:
         # An activity trace gives MQI calls instead of rows, because a put needs its MQOPEN, which
@@ -334,7 +330,6 @@ def _add_document(document: Document, line: int, recorded: TextRecords) -> None:
 
 
 def _document_records(document: Document) -> Iterator[Record | RecordError]:
-    """Yield the table rows for an amqsevt, OpenTelemetry, dspmqrtj or SMF JSON document."""
     if is_event(document):
         yield from event_records(document)
     elif is_otlp_spans(document):

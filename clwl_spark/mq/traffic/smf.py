@@ -38,7 +38,6 @@ Cells = Mapping[str, str]
 
 
 def is_smf(document: Document) -> bool:
-    """Return whether a JSON document is a structure of an SMF record."""
     return "recordType" in document and "structure" in document
 
 
@@ -73,7 +72,6 @@ def _has_text(row: Sequence[str]) -> bool:
 
 
 def _parse_row(row: Sequence[str], names: Sequence[str], structure: str) -> Item:
-    """Convert a CSV row, whose columns are `names`, to a message count, or skip or reject it."""
     if len(row) != len(names):
         why = f"the row has {len(row)} fields, but the header has {len(names)}"
         return InvalidRecord(",".join(row)[:MAX_REJECT_TEXT], why)
@@ -90,7 +88,6 @@ _SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
 
 
 def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
-    """Convert an SMF 116 queue (WQ) or channel (QCST) record to a message count; skip others."""
     if structure == "WQ":
         return _queue_puts(cells)
     if structure == "QCST":
@@ -99,7 +96,6 @@ def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
 
 
 def _queue_puts(cells: Cells) -> Record | SkippedRecord:
-    """Convert an SMF 116 WQ record to a count of a task's puts to a queue; skip it if none."""
     messages = parse_count(cells.get("putcount")) + parse_count(cells.get("put1count"))
     if not messages:
         return SkippedRecord("SMF 116 WQ without a put")
@@ -108,7 +104,6 @@ def _queue_puts(cells: Cells) -> Record | SkippedRecord:
 
 
 def _channel_messages(cells: Cells) -> Record | SkippedRecord:
-    """Convert an SMF 116 QCST record to a cluster sender's message count; skip other channels."""
     if _field_key(cells.get("type", "")).upper() not in _CLUSTER_SENDERS:
         return SkippedRecord("SMF 116 QCST for a channel that is not a cluster sender")
     interval = _read_interval(cells, begin_event="start", end_event="stop")
@@ -159,12 +154,10 @@ def _read_interval(cells: Cells, begin_event: str, end_event: str) -> tuple[Loca
 
 
 def _event_time(cells: Cells, event: str) -> LocalTime:
-    """Parse the time of an event such as "open" from the cells "opendate" and "opentime"."""
     return parse_local_time(cells.get(f"{event}date", ""), cells.get(f"{event}time", ""))
 
 
 def _required_cell(cells: Cells, field: str) -> str:
-    """Return a field of an SMF record, or raise `RecordError` if it is blank."""
     if not cells.get(field):
         raise RecordError(f"the SMF record has no {field} field, which is required")
     return cells[field]

@@ -33,7 +33,6 @@ _CODES: Final = {name: code for code, name in REASON_TEXTS.items()}
 
 
 def is_otlp_spans(document: Document) -> bool:
-    """Return whether a JSON document is a batch of OpenTelemetry spans."""
     return isinstance(document.get("resourceSpans"), list)
 
 
@@ -163,7 +162,6 @@ def _call(span: Document, fields: Document) -> str:
 
 
 def _first_word(value: object) -> str:
-    """Return the first word of a string in upper case; '' if it is blank or not a string."""
     words = value.upper().split() if isinstance(value, str) else []
     return words[0] if words else ""
 
@@ -242,7 +240,6 @@ def otlp_items(document: Document, signal: str) -> Iterator[tuple[Document, Docu
 
 
 def _int_if_possible(content: object) -> object:
-    """Convert an OTLP intValue, which JSON has as a string; return an invalid one unchanged."""
     try:
         return int(str(content))
     except ValueError:

@@ -91,7 +91,6 @@ def describe_file(path: Path, encoding: str | None) -> list[Document]:
 
 
 def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
-    """Describe each dump in a text, or else the text itself."""
     dumps = list(find_dumps(text))
     for part, dump in enumerate(dumps):
         yield Document(

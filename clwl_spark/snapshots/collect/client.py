@@ -74,7 +74,6 @@ _COMMAND_FAILED: Final = 3008
 
 
 def display_script() -> str:
-    """Return the DISPLAY commands that `clwl collect` runs, as a runmqsc script."""
     lines = [
         "* Run on every queue manager, then pass the output to clwl ingest:",
         "*   runmqsc QM1 < display.mqsc > exports/QM1.txt",
@@ -89,8 +88,7 @@ def display_script() -> str:
 
 def commands_for(qmgr_reply: Reply) -> Sequence[str]:
     text = " ".join(output_lines(qmgr_reply))
-    is_zos = text.lstrip().startswith("CSQ")
-    if is_zos:
+    if text.lstrip().startswith("CSQ"):  # z/OS
         return (*REQUIRED, QUEUE_STATUS)
     match = re.search(r"\bCMDLEVEL\((\d{1,9})\)", text)
     if not match:
@@ -269,14 +267,12 @@ class Client:
         return self._run_command(command)
 
     def close(self) -> None:
-        """Log out of the mqweb server, if there is a token, and close the connections."""
         if self._has_token:
             with suppress(RequestError):
                 self._request("DELETE", "/login", seconds=_LOGOUT_SECONDS)
         self._session.close()
 
     def _log_in(self) -> None:
-        """Log in to the mqweb server, replacing any earlier session token."""
         self._has_token = False
         self._session.cookies.clear()
         credentials = {"username": self._target.user, "password": self._target.password}
@@ -284,7 +280,6 @@ class Client:
         self._has_token = True
 
     def _run_command(self, command: str) -> Reply:
-        """Post an MQSC command, and return the validated reply with passwords masked."""
         path = f"/admin/action/qmgr/{quote(self._target.name, safe='')}/mqsc"
         body = {"type": "runCommand", "parameters": {"command": command}}
         data = self._request("POST", path, body)
@@ -354,7 +349,6 @@ class Client:
         )
 
     def _http_error(self, response: requests.Response, data: bytes) -> RequestError:
-        """Describe an HTTP error response, and whether a retry may succeed."""
         status = response.status_code
         message = ""
         reason = None
@@ -377,7 +371,6 @@ class Client:
         return RequestError(text, is_temporary=is_temporary, status=status, retry_after=delay)
 
     def _network_error(self, error: Exception) -> RequestError:
-        """Describe a TLS or connection failure, and whether a retry may succeed."""
         causes = list(_causes(error))
         for cause in causes:
             if isinstance(cause, ssl.SSLCertVerificationError):
@@ -415,7 +408,6 @@ class Client:
 
 
 def _parse_reply_item(item: dict[str, Any]) -> dict[str, Any]:
-    """Validate one `commandResponse` item of an MQ REST reply, and mask passwords in it."""
     codes = {key: int(item[key]) for key in ("completionCode", "reasonCode")}
     # Only a command that failed may come without output.
     text = item.get("text", []) if codes["completionCode"] else item["text"]
@@ -514,7 +506,6 @@ class Login:
 
 
 def _require_reachable(url: str) -> None:
-    """Raise a temporary `RequestError` unless the URL's host accepts a TCP connection."""
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
     try:

@@ -112,7 +112,6 @@ class _Reader:
     contexts: dict[_TlsSettings, ssl.SSLContext] = field(default_factory=dict)
 
     def targets(self, root: yaml.Node) -> list[Target]:
-        """Read the inventory's queue managers, applying defaults and their gateway's settings."""
         defaults = self._mapping(root, (_LIST, *_SHARED_KEYS))
         listed = defaults.get(_LIST)
         if not isinstance(listed, yaml.SequenceNode) or not listed.value:
@@ -129,7 +128,6 @@ class _Reader:
         return targets
 
     def _entries_by_name(self, listed: yaml.SequenceNode) -> dict[str, _Entry]:
-        """Read the list of queue managers, in which an item is a mapping or only a name."""
         entries: dict[str, _Entry] = {}
         for node in listed.value:
             is_name = isinstance(node, yaml.ScalarNode)
@@ -144,7 +142,6 @@ class _Reader:
         return entries
 
     def _parse_target(self, name: str, entry: _Entry, gateway: str) -> Target:
-        """Validate one queue manager's connection settings, and load its credentials."""
         user = self._scalar(entry, "user")
         auth = self._auth_method(entry, user)
         if ":" in user:
@@ -163,7 +160,6 @@ class _Reader:
         )
 
     def _auth_method(self, entry: _Entry, user: str) -> str:
-        """Return `auth`. It defaults to certificate if there is one but no user, else to basic."""
         default = "certificate" if self._scalar(entry, "cert_file") and not user else "basic"
         auth = self._scalar(entry, "auth").lower() or default
         if auth not in _AUTH:
@@ -172,7 +168,6 @@ class _Reader:
         return auth
 
     def _password(self, name: str, entry: _Entry, auth: str, user: str) -> str:
-        """Return the password, or '' with a client certificate. Raise if credentials are absent."""
         if auth == "certificate":
             if not self._scalar(entry, "cert_file"):
                 raise self._error(
@@ -194,7 +189,6 @@ class _Reader:
         return proxy
 
     def _urls(self, name: str, entry: _Entry) -> tuple[str, ...]:
-        """Return a queue manager's distinct REST base URLs; raise `InputError` if it has none."""
         value = entry.get("url")
         nodes = value.value if isinstance(value, yaml.SequenceNode) else [value]
         urls = []
@@ -251,7 +245,6 @@ class _Reader:
         return text.rstrip("\r\n")
 
     def _tls_context(self, entry: _Entry) -> ssl.SSLContext:
-        """Return the cached TLS context for a queue manager's CA file and client certificate."""
         verify = _BOOLEANS.get(self._scalar(entry, "verify").lower() or "true")
         if verify is None:
             problem = "verify must be true or false; to trust your own authority, use ca_file"
@@ -297,7 +290,6 @@ class _Reader:
         return context
 
     def _file_path(self, entry: _Entry, key: str) -> str:
-        """Return the path of the existing file that a YAML key names; '' if it is not set."""
         text = self._scalar(entry, key)
         if not text:
             return ""
@@ -308,7 +300,6 @@ class _Reader:
         return str(path)
 
     def _qmgr_name(self, entry: _Entry, key: str) -> str:
-        """Return a YAML key's value, which must be blank or a valid queue manager name."""
         name = self._scalar(entry, key)
         if name and not _NAME.fullmatch(name):
             rule = "use up to 48 letters, digits and . _ / %"
@@ -316,14 +307,12 @@ class _Reader:
         return name
 
     def _scalar(self, entry: _Entry, key: str) -> str:
-        """Return a YAML key's single value as text; '' if it is absent or null."""
         node = entry.get(key)
         if node is not None and not isinstance(node, yaml.ScalarNode):
             raise self._error(node, f"{key} must be a single value, not a list or a mapping")
         return "" if node is None or node.tag.endswith(":null") else str(node.value).strip()
 
     def _mapping(self, node: yaml.Node, keys: tuple[str, ...]) -> _Entry:
-        """Read a YAML mapping with normalized keys, and reject unknown or repeated ones."""
         if not isinstance(node, yaml.MappingNode):
             raise self._error(
                 node,

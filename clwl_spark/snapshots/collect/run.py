@@ -140,7 +140,6 @@ def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
 
 
 def _is_collected_file(path: Path) -> bool:
-    """Return whether a file's name and first bytes show that `clwl collect` wrote it."""
     name = _OWN_FILE.fullmatch(path.name)
     if not name or path.is_symlink() or not path.is_file():
         return False
@@ -168,7 +167,6 @@ def save_records(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
 
 
 def read_saved_rows(path: Path) -> list[SourcedRow]:
-    """Parse a file of saved DISPLAY replies into configuration rows, as ingest does."""
     states = parse_file(path.read_text(encoding="utf-8"), path.name).states
     all_rows = []
     for state in states:
@@ -227,7 +225,6 @@ class Replies:
 
     @property
     def answered(self) -> list[QmgrResult]:
-        """The results of the queue managers that answered all required DISPLAY commands."""
         return [result for result in self.qmgrs if not result.gap]
 
 
@@ -286,7 +283,6 @@ class _Run:
 
 
 def _run_visits(visits: Sequence["_Visit"], run: _Run, progress: OnProgress) -> None:
-    """Query queue managers in a thread pool, with retries, until done or the deadline passes."""
     # A visit that waits for a retry holds no thread and then joins the end of the queue, so that
     # servers that are down do not use up the deadline before the others have had their turn.
     waiting = list(visits)
@@ -356,7 +352,6 @@ class _Visit:
             self._skip(self._last_error)
 
     def _schedule_retry(self, requested_delay: float) -> None:
-        """Set the time of the next attempt, or give up if that is after the deadline."""
         doublings = min(self._failures - 1, _MAX_DOUBLINGS)
         backoff = min(self._run.limits.backoff * 2**doublings, _LONGEST_BACKOFF)
         # The random factor keeps the retries for one server's queue managers apart.
@@ -366,7 +361,6 @@ class _Visit:
             self.result = self.give_up(self.out_of_time())
 
     def out_of_time(self) -> str:
-        """Return the text that explains that a queue manager missed the collection's deadline."""
         if self._last_error:
             return f"{self._last_error} (no time for a retry before the --deadline)"
         return "not collected before the --deadline. Increase --deadline or --concurrency"
@@ -386,7 +380,6 @@ class _Visit:
         return QmgrResult(self._target.name, self._path.name, gap=reason)
 
     def _run_remaining_commands(self, url: str) -> QmgrResult:
-        """Send a queue manager's remaining DISPLAY commands to one URL, and save the result."""
         target = self._target
         login = self._run.logins[target.user, target.password]
         with closing(Client(target, url, self._run.limits, self._run.stop)) as session:
@@ -414,14 +407,12 @@ class _Visit:
         return ""
 
     def _skip(self, reason: str) -> None:
-        """Record that the next DISPLAY command, an optional one, failed, and drop it."""
         command = self._todo.pop(0)
         self._refused.append(f"{command} failed: {reason}")
         self._records.append(self._record(command, FAILED, reason))
         self._failures = 0
 
     def _finish(self) -> QmgrResult:
-        """Save a queue manager's DISPLAY replies, check that they name it, and return a summary."""
         name = self._target.name
         save_records(self._path, self._records)
         rows = read_saved_rows(self._path)
@@ -451,6 +442,5 @@ class _Visit:
         )
 
     def _record(self, command: str, key: str, value: object) -> dict[str, Any]:
-        """Build the timestamped record of a command's reply or failure."""
         now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         return {"qmgr": self._target.name, "command": command, "time": now, key: value}

@@ -91,7 +91,6 @@ def use_storage(storage: Storage) -> None:
 
 
 def current_storage() -> Storage:
-    """Return this process's object store settings: endpoint, region, timeout and retries."""
     return _PROCESS.storage
 
 
@@ -117,7 +116,6 @@ def sail_variables() -> dict[str, str]:
 
 
 def _address_options(storage: Storage, kind: str) -> dict[str, str]:
-    """Return the endpoint and region for s3, azure or gs, by environment variable name."""
     endpoint = storage.endpoint_of(kind)
     given = {
         _ENDPOINTS[kind][-1]: endpoint,
@@ -210,7 +208,6 @@ def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
 
 
 def _s3a_settings(storage: Storage) -> dict[str, str]:
-    """Translate the object store settings into options of Hadoop's S3A connector."""
     endpoint = storage.endpoint_of("s3")
     return {
         "s3.impl": "org.apache.hadoop.fs.s3a.S3AFileSystem",
@@ -223,7 +220,6 @@ def _s3a_settings(storage: Storage) -> dict[str, str]:
 
 
 def _abfs_settings(storage: Storage) -> dict[str, str]:
-    """Translate the object store settings into options of Hadoop's Azure connector."""
     endpoint = urlsplit(storage.endpoint_of("azure"))
     return {
         "azure.account.key": f"${{env.{_ACCOUNT_KEY}}}" if _ACCOUNT_KEY in os.environ else "",
@@ -235,7 +231,6 @@ def _abfs_settings(storage: Storage) -> dict[str, str]:
 
 
 def _gcs_settings(storage: Storage) -> dict[str, str]:
-    """Translate the object store settings into options of Hadoop's Google Cloud connector."""
     endpoint = storage.endpoint_of("gs")
     return {
         "gs.impl": f"{_GCS}.GoogleHadoopFileSystem",

@@ -132,7 +132,6 @@ def list_files(folder: str) -> list[FileEntry]:
 
 
 def list_folders(folder: str) -> list[str]:
-    """List the locations of a folder's subfolders, sorted."""
     if not is_store(folder):
         return sorted(str(x) for x in Path(folder).glob("*") if x.is_dir())
     store, path = _store_and_path(folder)
@@ -232,7 +231,6 @@ def parquet_source(file: str) -> Any:  # noqa: ANN401  (Arrow takes either)
 
 
 def parquet_file(file: str, **options: Any) -> pq.ParquetFile:  # noqa: ANN401  (Arrow's own words)
-    """Open a local or object store Parquet file for reading with Arrow."""
     if not is_store(file):
         return pq.ParquetFile(file, memory_map=True, **options)
     return pq.ParquetFile(parquet_source(file), pre_buffer=True, **options)
@@ -300,7 +298,6 @@ def store_error(location: str, error: Exception) -> StorageError:
 
 
 def _error_summary(text: str) -> str:
-    """Shorten an object store error to its first lines and the error code in its XML body."""
     message, _, document = _COLOUR.sub("", text).partition("Debug source")[0].partition("<")
     lines = [x.strip() for x in message.splitlines() if x.strip()]
     return " ".join([*lines[:4], *_CODE.findall(document)[:1]])[:700]
@@ -324,7 +321,6 @@ def _obstore_errors() -> tuple[type[Exception], ...]:
 
 
 def _store_and_path(location: str) -> tuple[Any, str]:
-    """Return the `obstore` client for a URI's bucket, and the path within the bucket."""
     root, below = split_store_uri(location)
     return access.object_store(root), below
 

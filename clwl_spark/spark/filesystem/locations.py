@@ -57,7 +57,6 @@ def local_path(argument: str | Path) -> Path:
 
 
 def parse_location(text: str) -> Location:
-    """Convert an argument that is a local path or the URI of an object store."""
     if not is_uri(text):
         return local_path(text)
     scheme, _, rest = text.partition(":")
@@ -101,7 +100,6 @@ def store_kind(location: str) -> str:
 
 
 def is_store(location: str) -> bool:
-    """Return whether a location is a URI of S3, Azure or Google Cloud Storage."""
     return store_kind(location) != ""
 
 
@@ -111,7 +109,6 @@ def is_plain_uri(location: str) -> bool:
 
 
 def join_path(folder: str, *names: str) -> str:
-    """Join names onto a local folder or a URI."""
     if is_uri(folder):
         return "/".join([folder.rstrip("/"), *names])
     return str(Path(folder, *names))
@@ -209,7 +206,6 @@ def without_secrets(text: str) -> str:
 
 
 def _secret_values() -> set[str]:
-    """Return the values of the environment variables whose names suggest a secret."""
     return {
         value
         for name, value in os.environ.items()

@@ -58,7 +58,6 @@ class StoreFile:
                 ) from None
 
     def download(self, target: Path) -> None:
-        """Copy the object to a local file with the same modification time."""
         target.parent.mkdir(parents=True, exist_ok=True)
         with target.open("wb") as copy:
             for start in range(0, self.size, _REQUEST_BYTES):

@@ -11,7 +11,6 @@ from clwl_spark.spark.runtime.java import java_home
 
 
 def main() -> int:
-    """Find Java, download the Delta JARs and create the class archive."""
     cache = cache_folder(os.environ)
     try:
         java = java_home(cache, os.environ)

@@ -59,7 +59,6 @@ def _archive_stem(cache: Path, java: JavaHome) -> Path:
 
 
 def _archive_path(stem: Path, size: int) -> Path:
-    """Return the path of a JVM class-data-sharing archive, which includes its size."""
     return stem.with_name(f"{stem.name}.{size}.jsa")
 
 

@@ -201,18 +201,15 @@ class JarsMissing(SetupError):
 
 
 def jars_folder(cache: Path) -> Path:
-    """Return the cache's subfolder for the JARs of the Delta release that suits PySpark."""
     release = DELTA_JARS[0].version if DELTA_JARS else "none"
     return cache / "jars" / f"delta-{release}"
 
 
 def jar_files(cache: Path) -> tuple[Path, ...]:
-    """Return the paths of the Delta JARs in the cache, whether or not they exist."""
     return tuple(jars_folder(cache) / jar.file_name for jar in DELTA_JARS)
 
 
 def jar_faults(cache: Path) -> tuple[str, ...]:
-    """Return a sentence for each missing or corrupt Delta JAR in the cache."""
     if fault := pyspark_fault():
         return (fault,)
     folder = jars_folder(cache)
@@ -233,7 +230,6 @@ def delta_jars(cache: Path, java: JavaHome, env: Mapping[str, str]) -> tuple[Pat
 
 
 def _fetch(folder: Path, java: JavaHome, env: Mapping[str, str]) -> None:
-    """Download the Delta JARs into `folder` with retries, keeping only verified files."""
     reason = ""
     try:
         folder.mkdir(parents=True, exist_ok=True)

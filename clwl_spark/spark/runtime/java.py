@@ -97,7 +97,6 @@ def probe(executable: Path) -> tuple[str, str]:
 
 
 def _candidates(env: Mapping[str, str]) -> Iterator[tuple[str, Path]]:
-    """Yield (origin, executable) for every Java that is worth trying, best first."""
     for variable in ("CLWL_JAVA_HOME", "JAVA_HOME"):
         if home := env.get(variable):
             yield variable, Path(home).absolute() / "bin" / "java"

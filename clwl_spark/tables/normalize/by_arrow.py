@@ -111,7 +111,6 @@ def matches(texts: pa.Array, pattern: str) -> pa.Array:
 
 
 def is_topic(object_types: pa.Array) -> pa.Array:
-    """Return which messages are publications."""
     return _test_distinct(object_types, lambda x: pc.equal(x, ObjectType.TOPIC.value))
 
 
@@ -182,7 +181,6 @@ def _split_uris(types: pa.Array, names: pa.Array, qmgrs: pa.Array) -> dict[str, 
 
 
 def _replace(cells: pa.Array, where: pa.Array, value: pa.Array | str | None) -> pa.Array:
-    """Replace the masked cells. A dictionary array stays one."""
     if not where.true_count:
         return cells
     if pa.types.is_dictionary(cells.type):

@@ -16,6 +16,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq import jms
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.vocabulary import NAME_LENGTH, ObjectType
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -165,9 +166,9 @@ def convert_fields(
 
     if OPERATION in cells:
         columns[OPERATION] = _keep_puts(cells[OPERATION], result)
-    for name in MESSAGES.names:
-        if name in cells and name not in (*NAMES, c.PUT_TIME):  # Those depend on other columns.
-            columns[name] = _convert_and_check(name, cells[name], result)
+    # The names and the time depend on other columns.
+    for name in other_than(among(MESSAGES.names, cells), *NAMES, c.PUT_TIME):
+        columns[name] = _convert_and_check(name, cells[name], result)
     if is_handle_field(fields.get(c.OPEN_ID, "")):
         handles = columns[c.OPEN_ID]
         columns[c.OPEN_ID] = pc.if_else(pc.is_in(handles, _NO_HANDLE), None, handles)
@@ -302,7 +303,6 @@ def _convert_and_check(name: str, cells: pa.Array, result: ConvertedRows) -> pa.
 
 
 def _explain_invalid_value(name: str, text: str) -> str:
-    """Return what is wrong with a column's value, such as "is neither true nor false"."""
     arrow_type = _SCHEMA.field(name).type
     if name in OPTIONS:
         return f"is not one of {', '.join(sorted(OPTIONS[name]))}"
@@ -343,7 +343,6 @@ def _reject_unread_times(
     clock: TimestampReader,
     result: ConvertedRows,
 ) -> None:
-    """Reject the rows whose time `clock` could not read, because it has no zone or is invalid."""
     texts = clean_cells(cells_as_text(times))
     if dates is not None:
         texts = pc.binary_join_element_wise(cells_as_text(dates).fill_null(""), texts, " ")
@@ -423,7 +422,6 @@ def _clean_object_qmgrs(texts: pa.Array, result: ConvertedRows) -> pa.Array:
 
 
 def _clean_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
-    """Strip padding and quotes from names, once per distinct value."""
     distinct = texts.unique()
     clean = clean_cells(distinct, is_topic=is_topic)
     # `clean_cells` returns its argument if nothing needed cleaning.
@@ -431,7 +429,6 @@ def _clean_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
 
 
 def _explain_invalid_name(column: str, columns: Mapping[str, pa.Array], row: int) -> str:
-    """Return what is wrong with a row's name, topic string or JMS URI."""
     name = columns[column][row].as_py()
     quoted = _quote(columns[column], row)
     # A JMS URI that fits its row has been replaced by the name in it, so this one does not fit.
@@ -443,7 +440,6 @@ def _explain_invalid_name(column: str, columns: Mapping[str, pa.Array], row: int
 
 
 def _quote(texts: pa.Array, row: int) -> str:
-    """Return the first 80 characters of one value in quotes, for an error message."""
     return repr(texts[row].as_py()[:_MAX_QUOTED])
 
 

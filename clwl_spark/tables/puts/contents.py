@@ -8,6 +8,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import InputError
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
@@ -78,7 +79,7 @@ class FieldContents:
             RivalFieldsError: two fields with different values could be the same column.
         """
         chosen = map_fields(self.fields, user_mapping, self.fits)
-        unused = [field for field in self.fields if field not in chosen.values()]
+        unused = other_than(self.fields, *chosen.values())
         for column, field in chosen.items():
             if column not in user_mapping:
                 self._require_no_rival(column, field, unused)
@@ -90,7 +91,6 @@ class FieldContents:
         return chosen
 
     def _require_no_rival(self, column: str, field: str, unused: list[str]) -> None:
-        """Raise if an unused field could be the same column as `field`, but has other values."""
         for rival in rival_fields(field, unused):
             values = self._sample_values(rival)
             if len(values) and values != self._sample_values(field):
@@ -100,7 +100,6 @@ class FieldContents:
                 )
 
     def _starts_with_call(self, field: str) -> bool:
-        """Return whether a field's first value is the name of an MQI call, such as MQPUT."""
         first = decode_cells(self.rows[field][:1].combine_chunks())
         return any(is_mqi_name(text or "") for text in cells_as_text(first).to_pylist())
 
@@ -131,7 +130,6 @@ class FieldContents:
         return bool(len(is_valid) and 2 * is_valid.true_count >= len(is_valid))
 
     def _valid_values(self, column: str, field: str, texts: pa.Array) -> pa.Array:
-        """Return a mask of the values in a field's sample that a column can take."""
         if column == c.PUT_TIME:
             # A time of day is enough if another field has the date.
             has_date = self._has_field_for(PUT_DATE, besides=field)
@@ -159,8 +157,7 @@ class FieldContents:
         return sample if as_written else clean_cells(cells_as_text(sample)).drop_null()
 
     def _has_field_for(self, column: str, besides: str = "") -> bool:
-        """Return whether an input field other than `besides` is named like a message column."""
-        others = (field for field in self.fields if field != besides)
+        others = other_than(self.fields, besides)
         suggestions = filter(None, map(suggested_column, others))
         return any(suggested == column for suggested, _ in suggestions)
 

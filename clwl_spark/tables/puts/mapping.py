@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from clwl_spark.errors import UsageError, did_you_mean
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.small_files import read_small_text
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -197,7 +198,6 @@ def rival_fields(field: str, fields: Iterable[str]) -> list[str]:
 
 
 def is_topic_field(field: str) -> bool:
-    """Return whether a field's name says that it holds topic strings."""
     meaning = suggested_column(field)
     return meaning is not None and meaning.column == TOPIC_STRING
 
@@ -230,7 +230,7 @@ def map_fields(
             raise UsageError(f"--map {column}={field}: the file has no field '{field}'; {hint}")
     # Elasticsearch exports a text field twice.
     taken = {*user_mapping.values(), *(f"{field}.keyword" for field in fields)}
-    unmapped = [field for field in fields if field not in taken]
+    unmapped = other_than(fields, *taken)
     candidates: dict[str, list[_Candidate]] = {}
     for field in unmapped:
         meaning = suggested_column(field)

@@ -104,7 +104,6 @@ def _first_invalid(dates: Iterable[str], order: str) -> str:
 
 
 def _suggest_time_formats(example: str, orders: Iterable[str]) -> str:
-    """Return advice with a --time-format for each possible order of the example date."""
     separator = example.lstrip("0123456789")[0]
     year = "%Y" if example[-4:].isdigit() else "%y"
     codes = {"d": "%d", "m": "%m", "y": year}
@@ -433,7 +432,6 @@ class TimestampReader:
         return self._to_utc_by_suffix(local, parts["zone"])
 
     def _to_utc_by_suffix(self, local: pa.Array, suffixes: pa.Array) -> pa.Array:
-        """Convert wall-clock microseconds to UTC, each in the zone that its suffix names."""
         encoded = suffixes.dictionary_encode()
         zones = [parse_zone_suffix(suffix, self.zone) for suffix in encoded.dictionary.to_pylist()]
 
@@ -447,7 +445,6 @@ class TimestampReader:
         return in_utc
 
     def _date_order_for(self, text: str) -> str:
-        """Return the order of day, month and year in which to read a date, such as 'dmy'."""
         match = re.match(NUMERIC_DATE, text, re.ASCII)
         # The order does not matter for a date with a month's name, or with a four-digit year first.
         if not match:
@@ -469,12 +466,10 @@ class TimestampReader:
 
     @cached_property
     def _dotted_order(self) -> str:
-        """The order of day, month and year in the file's dates with dots."""
         return detect_date_order([text for text in self._numeric_dates if "." in text])
 
     @cached_property
     def _other_order(self) -> str:
-        """The order of day, month and year in the file's dates with slashes or hyphens."""
         return detect_date_order([text for text in self._numeric_dates if "." not in text])
 
     @cached_property
@@ -508,8 +503,6 @@ class TimestampReader:
 
 
 def _date_order_in_format(time_format: str) -> str:
-    """Return the order of day, month and year in a valid strptime format, such as 'dmy'."""
-
     def position(letter: str) -> int:
         text_before, *_ = re.split(_DIRECTIVES[letter], time_format)
         return len(text_before)
@@ -518,7 +511,6 @@ def _date_order_in_format(time_format: str) -> str:
 
 
 def _single_spaced(cells: pa.Array) -> pa.Array:
-    """Return cells as cleaned text, with each run of spaces or tabs reduced to one space."""
     texts = clean_cells(cells_as_text(cells))
     odd_spacing = "[ \t\u00a0\u202f]{2,}|[\t\u00a0\u202f]"
     if not cells_matching(texts, odd_spacing).true_count:
@@ -527,7 +519,6 @@ def _single_spaced(cells: pa.Array) -> pa.Array:
 
 
 def _digits_to_int(digits: pa.Array) -> pa.Array:
-    """Cast strings of digits to integers; an empty string gives 0."""
     return pc.utf8_lpad(digits, 1, "0").cast(pa.int64())
 
 

@@ -57,7 +57,6 @@ def decode_cells(cells: pa.Array) -> pa.Array:
 
 
 def cells_as_text(cells: pa.Array) -> pa.Array:
-    """Convert an Arrow array of any type to strings."""
     cells = decode_cells(cells)
     arrow_type = cells.type
     if arrow_type == pa.string():
@@ -77,7 +76,6 @@ def cells_as_text(cells: pa.Array) -> pa.Array:
 
 
 def _value_text(value: object) -> str:
-    """Return a value as text, without decimals if it is a whole number."""
     if isinstance(value, float | Decimal) and abs(float(value)) < 2**63 and value == int(value):
         return str(int(value))
     return str(value)
@@ -170,7 +168,6 @@ def parse_mqi_call(text: str) -> str:
 
 
 def is_mqi_name(text: str) -> bool:
-    """Return whether a value is an MQI call's name with its MQ prefix, such as MQPUT."""
     match = _match_call(text)
     return bool(match and match["prefix"])
 
