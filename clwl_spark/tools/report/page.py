@@ -159,7 +159,7 @@ _REJECTED: Final[Mapping[str, str]] = {
     RejectError.BAD_OBJECT_NAME: "object_name is not a valid MQ name, topic string or JMS URI",
     RejectError.BAD_OBJECT_QMGR: "object_qmgr is not a valid MQ name",
     RejectError.UNKNOWN_SCOPE: "a publication's scope is not ALL or QMGR",
-    RejectError.BAD_MESSAGE_ID: "message_id is not hexadecimal (only in rows that a migration kept)",
+    RejectError.BAD_MESSAGE_ID: "message_id is not hexadecimal (only in a migrated lake)",
     RejectError.BAD_GROUP_ID: "group_id is a placeholder or a rounded number",
     RejectError.NOT_A_PUT: "operation is an MQI call other than MQPUT or MQPUT1",
     RejectError.NO_SNAPSHOT: "no valid snapshot was in effect at put_time",
