@@ -111,7 +111,7 @@ def gateway(lake):
 def test_a_gateway_keeps_its_choices_and_bindings_through_a_restatement(spark, tmp_path):
     folder = unpacked("1704febb-busy", tmp_path)
     lake, stored = Lake(spark, str(folder)), paths(folder)
-    own = gateway(lake)
+    own = gateway(lake.delta_tables)  # Its tables still have their old names.
     clwl(folder, "route", "--hops", 4)
     assert paths(folder) == stored
     assert (own.counter, len(own.bindings)) == (3, 1)
