@@ -243,7 +243,9 @@ def after_first_commit_to(*tables):
 
 
 def test_a_rerun_that_is_killed_among_its_results_is_completed(spark, tmp_path, fresh):
-    check_kills(spark, tmp_path, fresh, "rerun", after_first_commit_to("messages", "hops"))
+    check_kills(
+        spark, tmp_path, fresh, "rerun", after_first_commit_to("messages", "outcomes", "hops")
+    )
 
 
 @pytest.mark.soak

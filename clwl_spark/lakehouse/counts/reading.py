@@ -26,7 +26,7 @@ from clwl_spark.lakehouse.counts.held import (
     has_held,
     without_delay,
 )
-from clwl_spark.lakehouse.counts.recount import bucket_start, recount, sum_counts
+from clwl_spark.lakehouse.counts.recount import bucket_start, read_results, recount, sum_counts
 from clwl_spark.lakehouse.counts.stored import StoredCounts, stored_counts
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
@@ -273,7 +273,7 @@ class Counts:
         `stored` has the rows of both tables, and `is_of_table` selects those of this one.
         """
         parts = [] if self.stored is None else [self.stored.where(is_of_table)]
-        detail = self.lake.read_times(table.name, self.detail)
+        detail = read_results(self.lake, table, self.detail)
         if not (parts and is_known_empty(detail)):  # Sail fails on some unions with no rows.
             parts.append(with_unit_weight(detail))
         rows = reduce(DataFrame.union, (weighted_columns(part, table) for part in parts))

@@ -12,6 +12,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.path_ids import with_path_ids
+from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -20,7 +21,7 @@ from clwl_spark.routing.paths.model import HARMFUL
 from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.spark.conf import broadcast
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS, Table
 from clwl_spark.tables import columns as c
@@ -64,6 +65,20 @@ def message_paths(lake: Lake, times: TimeRanges) -> DataFrame:
     # Literal names are replaced by their class first, so that its messages get the same path ID.
     rows = _by_class(lake, times, _message_rows(lake, times))
     return with_path_ids(rows, _MESSAGE)
+
+
+def read_results(lake: Lake, table: Table, times: TimeRanges) -> DataFrame:
+    """Return a table's rows of some put times, without hops whose outcomes have been replaced.
+
+    A restatement commits its outcomes before its hops. In between, each message would otherwise
+    count twice: by its new outcome, and by its old hops.
+    """
+    rows = lake.read_times(table.name, times)
+    if table is not HOPS or is_known_empty(rows) or not (lake.is_stored and is_running(lake)):
+        return rows
+    key = F.xxhash64(put_key(), c.RUN_ID).alias(_MESSAGE)
+    outcomes = lake.read_times(OUTCOMES.name, times).select(key)
+    return rows.select("*", key).join(outcomes, _MESSAGE, "left_semi").drop(_MESSAGE)
 
 
 def put_key() -> Column:
@@ -143,7 +158,7 @@ def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
     """
 
     def read(table: Table) -> DataFrame:
-        return lake.read_times(table.name, times).select(*table.names, put_key().alias(_PUT))
+        return read_results(lake, table, times).select(*table.names, put_key().alias(_PUT))
 
     # Puts without an ID can share a key. Plans and runs tell most of them apart.
     hops = read(HOPS).withColumn(_MESSAGE, F.xxhash64(_PUT, FIRST_PLAN_ID, c.RUN_ID))
