@@ -1,9 +1,9 @@
-# Two commands on a fresh machine: `make demo` and `make test`. They need Python 3.11+ and, the
+# Two commands on a fresh machine: `make demo` and `make test`. They need Python 3.11 to 3.14 and, the
 # first time, a Python package index. `make test` also needs Maven Central, and installs a JVM if there is none.
 
-NEW_ENOUGH := import sys; sys.exit(sys.version_info < (3, 11))
+SUPPORTED := import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
 PYTHON ?= $(shell for name in python3 python3.14 python3.13 python3.12 python3.11; do \
-  $$name -c '$(NEW_ENOUGH)' 2>/dev/null && echo $$name && break; done)
+  $$name -c '$(SUPPORTED)' 2>/dev/null && echo $$name && break; done)
 VENV   := .venv
 RUN    := $(VENV)/bin/python
 LAKE   ?=
@@ -105,9 +105,9 @@ doctor: $(PACKAGE) ## say what is wrong with this machine, if anything
 	@$(VENV)/bin/clwl doctor
 
 COMPILE := $(VENV)/bin/uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
-  --no-annotate --custom-compile-command "make lock" --quiet
+  $(if $(UPGRADE),--upgrade) --no-annotate --custom-compile-command "make lock" --quiet
 
-lock: $(TOOLS) ## regenerate the requirements files from pyproject.toml
+lock: $(TOOLS) ## regenerate the requirements files from pyproject.toml; UPGRADE=1 takes the newest releases
 	@$(COMPILE) pyproject.toml --extra dev --extra all --output-file requirements-dev.txt
 	@$(COMPILE) pyproject.toml --constraint requirements-dev.txt --output-file requirements.txt
 	@sed -n 's/^java = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-java.txt
@@ -170,8 +170,8 @@ $(TOOLS): $(PACKAGE)
 	@touch $@
 
 $(LIBRARIES):
-	@test -n "$(PYTHON)" && $(PYTHON) -c '$(NEW_ENOUGH)' || { \
-	  echo "clwl needs Python 3.11 or newer; found none, or an older one: make PYTHON=/path/to/python3.11 ..." >&2; exit 1; }
+	@test -n "$(PYTHON)" && $(PYTHON) -c '$(SUPPORTED)' || { \
+	  echo "clwl needs Python 3.11 to 3.14, and found none: make PYTHON=/path/to/python3.14 ..." >&2; exit 1; }
 	@$(RUN) -c '' 2>/dev/null || $(PYTHON) -m venv --clear $(VENV)
 	$(call install,requirements.txt)
 	@rm -f $(VENV)/ready-[0-9]*

@@ -20,7 +20,7 @@ jobs:
           fetch-depth: 2 # The merge commit, and the target branch as its first parent.
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.12"
+          python-version: "3.14"
       - run: pip install "$CLWL_PACKAGE"
         env:
           CLWL_PACKAGE: ${{ vars.CLWL_PACKAGE }}

@@ -1,7 +1,7 @@
 # Add to .gitlab-ci.yml. It reviews the repository's MQSC on each merge request.
 # Set the CI/CD variable CLWL_PACKAGE to the URL or path of your clwl wheel.
 mq-review:
-  image: python:3.12
+  image: python:3.14
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
   variables:

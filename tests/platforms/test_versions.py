@@ -53,7 +53,7 @@ def works(python, folder, path="", of_spark=("spark",)):
     return {x["name"]: x["found"] for x in found["checks"] if not x["ok"]}
 
 
-@pytest.mark.parametrize("version", ["3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("version", ["3.11", "3.12", "3.13"])
 def test_another_python(version, wheel, tmp_path):
     program = python_of(version)
     if program is None:

@@ -144,9 +144,9 @@ class Jar:
 
 
 _FOR_SPARK: Final[Mapping[str, tuple[str, int, str]]] = {
-    "4.0": ("4.4.0", 9_469_662, "49e899667168b9412f83cbe894ce264107d7b896d6c5e12edca4e216845c1104"),
-    "4.1": ("4.4.0", 9_471_929, "75a9400986853c061f5109f012547de2545a5759e5e752e5ef633dabe16a4f10"),
-    "4.2": ("4.4.0", 9_515_916, "27d4fd8b1f879535c573ed1c718177d6a27f24d3e626ba02e216369725721ead"),
+    "4.0": ("4.4.1", 9_473_037, "d0766b4b0ace348dca7a5851418767e1eea170c7303c4771cda2934f49627ce8"),
+    "4.1": ("4.4.1", 9_475_359, "ef0e152d6f43a22a4fed7b65a1b7508cee1e20a70f7d301fb53c6a9225e1b979"),
+    "4.2": ("4.4.1", 9_519_346, "2b1d2cd411bf0bbced64b96fe621f8ffce7bb6e394c8064ab783fc6edce449be"),
     "4.3": (
         "4.5.0",
         10_832_922,
@@ -155,7 +155,7 @@ _FOR_SPARK: Final[Mapping[str, tuple[str, int, str]]] = {
 }
 """Delta's release for a release of Spark, with its JAR's size and SHA-256. None suits all four."""
 _STORAGE: Final[Mapping[str, tuple[int, str]]] = {
-    "4.4.0": (113_863, "c46735481fa8e326b0957be02b4420cbcab4b325bb08009b7f2045a95133f1cc"),
+    "4.4.1": (113_863, "f585818d646cb3625b305270ec24f3e6f0b6ea63ed9bac1ae8f340f8faaeae8f"),
     "4.5.0": (124_334, "995fb0ddb2b4bcbde287abe5094d75fb460df5b3e343e2a7bb2accd6b838a25e"),
 }
 """Size and SHA-256 of `delta-storage` for a release of Delta."""

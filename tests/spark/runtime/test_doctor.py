@@ -85,10 +85,10 @@ def test_a_missing_library_is_named():
 def test_a_partial_jar_is_told_with_its_size(tmp_path):
     folder = doctor.jars_folder(tmp_path)
     folder.mkdir(parents=True)
-    (folder / "delta-storage-4.4.0.jar").write_text("half")
+    (folder / "delta-storage-4.4.1.jar").write_text("half")
     check = check_jars({"CLWL_CACHE": str(tmp_path)})
     assert not check.ok
-    assert "delta-storage-4.4.0.jar: 4 bytes instead of 113863" in check.found
+    assert "delta-storage-4.4.1.jar: 4 bytes instead of 113863" in check.found
     assert "No such file" in check.found
 
 

@@ -109,5 +109,5 @@ def test_an_old_python_is_refused_in_one_sentence(tmp_path):
         ["make", "setup", "PYTHON=false"], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert done.returncode != 0
-    assert "clwl needs Python 3.11 or newer" in done.stderr
+    assert "clwl needs Python 3.11 to 3.14" in done.stderr
     assert not (tmp_path / ".venv").exists()
