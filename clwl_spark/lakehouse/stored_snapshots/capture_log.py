@@ -75,7 +75,7 @@ class QmgrCapture:
 
     @classmethod
     def of(cls, row: Row) -> Self:
-        values = row | {"state": CaptureState(row["state"])}
+        values: Row = row | {"state": CaptureState(row["state"])}
         del values[c.SNAPSHOT_ID]
         return cls(**values)
 

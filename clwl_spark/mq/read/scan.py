@@ -261,7 +261,7 @@ def _mqsc_scalars(text: str) -> Iterator[_Scalar]:
             if depth > limits.NESTING:  # Untrusted input can use deep nesting to slow the scan.
                 return
             if isinstance(token, yaml.ScalarToken):
-                if is_value and _is_folded_mqsc(key, token):
+                if is_value and token.start_mark and token.end_mark and _is_folded_mqsc(key, token):
                     yield _Scalar(token.start_mark.index, token.end_mark.index, token.value)
                 # When a value is reached, the previous scalar was its key.
                 key = token.value

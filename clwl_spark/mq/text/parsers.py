@@ -151,7 +151,7 @@ class _GuardedLoader(yaml.SafeLoader):
         self._extents: dict[yaml.Node | None, tuple[int, int]] = {}
         """The number of values and levels under each complete node."""
 
-    def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
         event = self.peek_event()  # type: ignore[no-untyped-call]
         mark = event.start_mark
         if isinstance(event, yaml.AliasEvent):

@@ -450,7 +450,7 @@ def argsort_by_group(codes: NDArray[Any], put_seq: NDArray[np.int64]) -> NDArray
     order = np.argsort(put_seq, kind="stable")
     if not narrow.any():  # There is only one group.
         return order
-    return order[np.argsort(narrow[order], kind="stable")]
+    return order.take(np.argsort(narrow[order], kind="stable"))
 
 
 def rank_message_ids(message_ids: pa.Array | pa.ChunkedArray) -> NDArray[np.int64]:

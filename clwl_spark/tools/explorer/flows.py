@@ -277,7 +277,7 @@ def find_dependents(
     effects = (
         _outage_effects(paths, flows, Outage(_OUTAGES[kind], name)) if kind in _OUTAGES else {}
     )
-    rows = [
+    rows: list[Row] = [
         _flow_row(paths, flow) | {"messages": recorded.get(put, 0), "outage": effects.get(put)}
         for put, flow in flows.items()
     ]

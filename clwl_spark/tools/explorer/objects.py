@@ -204,7 +204,8 @@ def snapshot_overview(
     clusters = [_cluster_row(name, members) for name, members in objects.members.items()]
     name = objects.index.unedited.snapshot_id
     verdict = {} if changes else diagnose_snapshot(context, name).assessment.to_json()
-    return Overview(snapshot_id=name, clusters=clusters, totals=totals, **verdict | first_rows)
+    details: Row = verdict | first_rows
+    return Overview(snapshot_id=name, clusters=clusters, totals=totals, **details)
 
 
 def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]:

@@ -101,10 +101,9 @@ def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
 
 def messages_routed(lake: TableSource, first_hops: OutcomeSums) -> int:
     """Count the routed messages. A publication with several copies counts once."""
-    messages: float
     weights = _messages_per_plan(lake, first_hops)
     ((messages,),) = weights.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
-    return round(messages)
+    return round(float(messages))
 
 
 def rule_funnel(traffic: PlanTraffic) -> Funnel:

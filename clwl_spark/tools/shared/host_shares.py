@@ -301,7 +301,8 @@ def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
 def _share_in(period: TimeSpan, row: Row) -> HostShare:
     """Cut a row to a period, without the change that began its stretch before the period."""
     values = {field.name: row[field.name] for field in fields(HostShare)}
-    share = HostShare(**values | {"reason_kind": ShareReason(row["reason_kind"])})
+    values["reason_kind"] = ShareReason(row["reason_kind"])
+    share = HostShare(**values)
     if period.until and share.ends_at > period.until:
         share = replace(share, ends_at=period.until)
     if period.since and share.changed_at < period.since:

@@ -79,8 +79,8 @@ def first_crossed_put(lake: Lake, since: int) -> int | None:
     # end.
     waits = waits.where((F.col("last") >= F.col(_SINCE)) & _ends_wait(F.col("first")))
     puts = counts.join(waits, HELD_PATH_ID, "left_semi")
-    first_put: int | None
-    ((first_put,),) = puts.agg(F.min(F.unix_micros(FIRST_PUT))).collect()
+    (row,) = puts.agg(F.min(F.unix_micros(FIRST_PUT))).collect()
+    first_put: int | None = row[0]
     return first_put
 
 

@@ -103,8 +103,8 @@ def _first_decided_put(lake: Lake, since: int) -> int | None:
     if is_known_empty(results):
         return None
     results = results.where(F.col(RECORDED_AT) >= F.timestamp_micros(F.lit(since)))
-    first_put: int | None
-    ((first_put,),) = results.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    (row,) = results.agg(F.min(F.unix_micros(c.PUT_TIME))).collect()
+    first_put: int | None = row[0]
     return first_put
 
 

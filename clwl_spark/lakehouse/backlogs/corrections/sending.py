@@ -133,7 +133,7 @@ def _until_stopped(hops: Sequence[Row], channel: str, length: int, paths: Paths)
             yield with_endings(row, [ending_row(ending)])
             return
         yield row
-        channel = row[c.CHANNEL] or ""
+        channel = str(row[c.CHANNEL] or "")
 
 
 def _ending_at(hop: Row, length: int, paths: Paths, *, is_last: bool) -> Ending | None:

@@ -319,7 +319,7 @@ def _draw_put_times(count: Mapping[str, Any], digest: bytes, seed: int) -> NDArr
     random = np.random.default_rng([seed, int.from_bytes(digest[:8])])
     begin = to_epoch_micros(count[FROM])
     end = to_epoch_micros(count[TO])
-    return np.sort(random.integers(begin, end, count[COUNT]))
+    return np.sort(random.integers(begin, end, size=int(count[COUNT]), dtype=np.int64))
 
 
 def _synthetic_message_ids(hashes: Sequence[bytes], sizes: Sequence[int]) -> pa.Array:

@@ -561,7 +561,8 @@ def run_starts(ordered: Longs) -> Mask:
 
 def run_ends(starts: Longs, length: int) -> Longs:
     """Return the last position of each run in an array, given the first position of each."""
-    return np.append(starts[1:], length) - 1
+    ends: Longs = np.append(starts[1:], length) - 1
+    return ends
 
 
 _NONE: Final = -1

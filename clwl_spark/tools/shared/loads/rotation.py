@@ -67,7 +67,7 @@ def sample_of(messages: Sequence[ByHour]) -> NDArray[np.int64]:
     """Return the number of choices that stand for each put in each hour."""
     by_put = np.array(messages).clip(min=0)
     scale = _CHOICES_IN_PEAK_HOUR / (by_put.sum(axis=0).max() or 1)
-    return np.rint(by_put * scale).astype(np.int64)
+    return np.asarray(np.rint(by_put * scale), np.int64)
 
 
 def sampled_shares(

@@ -154,7 +154,7 @@ class Stake(NamedTuple):
     @property
     def gains(self) -> NDArray[np.float64]:
         """By route and hour, how much more a message on it adds than is expected."""
-        return self.parts - (self.parts * self.shares).sum(axis=0)  # type: ignore[no-any-return]
+        return self.parts - (self.parts * self.shares).sum(axis=0)
 
 
 _BITS: Final = {reason: 1 << position for position, reason in enumerate(Estimate)}
@@ -464,7 +464,7 @@ class _Flows:
         if sampled := self.sampled.get(put):
             # The weights divide the rest: an hour that the sample lacks, or a lost route's share.
             rest = 1 - sum(sampled.get(other, 0.0) for other in self.places[put].shares)
-            return sampled.get(key, 0.0) + rest * shares
+            return np.asarray(sampled.get(key, 0.0) + rest * shares)
         return shares
 
     def route_shares(self, put: Put) -> NDArray[np.float64]:
@@ -602,7 +602,7 @@ class _Bindings:
             return np.zeros(messages.shape[1])
         sources, targets, rise, _ = self._rows
         rows = np.flatnonzero(np.isin(targets, nodes))
-        return (messages[sources[rows]] * rise[rows]).sum(axis=0)  # type: ignore[no-any-return]
+        return (messages[sources[rows]] * rise[rows]).sum(axis=0)
 
     def rise(self, nodes: Sequence[int]) -> tuple[ByHour, list[str]]:
         """Return the most that bindings add to some nodes, and by hour the one that adds most."""
@@ -824,7 +824,7 @@ class _Turns:
             by_chance = np.roll(shifts[:_FIRST_TRIALS], number, axis=0) * (order.scales == 1)
             rise = np.where(is_pattern, shifts.max(axis=0), by_chance)
             np.add.at(by_trial.T, order.hours, (rise * order.scales).T)
-        return by_trial.max(axis=0) * self._orders.factor  # type: ignore[no-any-return]
+        return by_trial.max(axis=0) * self._orders.factor
 
     def total_shifts(self, stakes: Mapping[Put, Stake]) -> tuple[float, float]:
         """Return the least and the most that patterns in the order add in the whole period."""
