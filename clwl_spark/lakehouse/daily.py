@@ -8,6 +8,7 @@ The *changes* are the results that have changed since the last job's verdict.
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
+from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.feeds import is_stated_quiet
@@ -41,6 +42,9 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import jobs_named
 from clwl_spark.tables import MESSAGES
 from clwl_spark.time_options import TimeSpan
+
+_SHARING_STEPS: Final = ("summary", "validate outcomes")
+"""Their cached rows are freed only after both, because they read the same counts."""
 
 
 def run_daily_job(context: Context, settings: JobSettings) -> DailyResult:
@@ -122,7 +126,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         changes, judged = _puts_to_judge(context, settings, result)
 
     # The summary comes before the gates, which read its stored doubts.
-    with _step(context, "summary", frees_rows=False) as current:
+    with _step(context, "summary") as current:
         snapshot_id = result.ingest.snapshot_id if result.ingest else None
         summary = summarize(current, judged, changes, snapshot_id)
         moves = choice_changes_of_job(current, judged.span, changes.found_after)
@@ -148,7 +152,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     checked = context if is_whole_lake else judged.select(context)
     # If the input was rejected and there is no period, the gates would check other jobs' puts.
     if is_whole_lake or judged.times or not result.load_error:
-        with _step(checked, "validate outcomes", frees_rows=False) as current:
+        with _step(checked, "validate outcomes") as current:
             gates = validate_job_outcomes(current, settings, result.load)
         result = replace(result, validate_outcomes=gates)
     with _step(checked, "report") as current:
@@ -190,7 +194,7 @@ def mark_reported(context: Context, result: DailyResult) -> None:
 
 
 @contextmanager
-def _step(context: Context, name: str, *, frees_rows: bool = True) -> Iterator[Context]:
+def _step(context: Context, name: str) -> Iterator[Context]:
     """Report a step's progress and Spark jobs under its name, and then free its cached rows."""
 
     def progress(stage: str, done: int, total: int) -> None:
@@ -199,6 +203,6 @@ def _step(context: Context, name: str, *, frees_rows: bool = True) -> Iterator[C
     # A step must see what other writers have committed since the previous one.
     context.lake.look_again()
     spark = context.source.spark
-    rows = releasing() if frees_rows else nullcontext()
+    rows = nullcontext() if name in _SHARING_STEPS else releasing()
     with queries_released(spark), rows, jobs_named(spark, f"clwl daily: {name}"):
         yield replace(context, progress=progress)

@@ -134,7 +134,8 @@ def test_python_logs_the_notes_that_the_command_line_prints(spark, capsys):
     with cw.lake("lake", spark=spark) as lake, capture_logs() as logs:
         lake.daily("dump.mqsc", "puts.csv")
     assert printed
-    assert {*printed} <= {log.get("why") for log in logs}
+    with_keywords = {line.replace("--time-zone", "time_zone=") for line in printed}
+    assert with_keywords <= {log.get("why") for log in logs}
 
 
 @pytest.mark.core
