@@ -11,6 +11,8 @@ from collections.abc import Callable
 
 _PRELOADED = ("pandas", "pyarrow", "numba", "pyspark.worker", "clwl_spark.routing.transform")
 
+_HANGUPS = (BrokenPipeError, ConnectionResetError)
+
 
 def _ignoring_hangups(worker: Callable[..., int]) -> Callable[..., int]:
     """Wrap a worker so that it ends without a traceback when Spark closes the connection.
@@ -21,10 +23,16 @@ def _ignoring_hangups(worker: Callable[..., int]) -> Callable[..., int]:
     def work(*arguments: object) -> int:
         try:
             return worker(*arguments)
-        except (BrokenPipeError, ConnectionResetError):
+        except _HANGUPS:
             return 1
 
     return work
+
+
+def _report_unless_hangup(unraisable: "sys.UnraisableHookArgs") -> None:
+    """From Python 3.13 on, the worker's buffered output reports the hangup again as it closes."""
+    if not isinstance(unraisable.exc_value, _HANGUPS):
+        sys.__unraisablehook__(unraisable)
 
 
 if __name__ == "__main__":
@@ -34,5 +42,6 @@ if __name__ == "__main__":
     for name in _PRELOADED:
         importlib.import_module(name)
     vars(daemon)["worker"] = _ignoring_hangups(daemon.worker)
+    sys.unraisablehook = _report_unless_hangup
     gc.freeze()
     daemon.manager()

@@ -323,7 +323,7 @@ def test_a_catalog_gives_the_same_routes_for_a_feed_and_a_stated_load(
         # A second application has the same rows without IDs, and a third has its own and a copy.
         tidy = world.puts[["qmgr", "put_time", "object_name"]][:30]
         tidy = tidy.assign(put_time=TIME_FORMS["offset"](tidy.put_time))
-        with pytest.raises(cw.InputError, match="keep-repeated"):
+        with pytest.raises(cw.InputError, match="keep_repeated"):
             lake.load_frame(spark.createDataFrame(tidy))
         third = tidy.assign(message_id=[f"AB{number % 29:02}" for number in range(30)])
         third = pd.concat([third, third[:1]]).assign(qmgr="H1")

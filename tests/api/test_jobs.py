@@ -90,7 +90,7 @@ def test_following_yields_each_run_and_its_outcomes_outlive_the_loop(new):
     outcomes = []
     for run in new.follow(poll="10ms"):
         outcomes.append(new.outcomes(run))
-        if not new.load_frame(puts(3)).messages:
+        if not new.load_frame(puts(3).assign(put_time="2026-03-02T10:00:00Z")).messages:
             break
     assert [sorted(x.put_seq for x in run.collect()) for run in outcomes] == [[1, 2], [3]]
     assert list(new.follow(lambda: True)) == []

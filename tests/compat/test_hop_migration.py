@@ -96,8 +96,9 @@ def test_a_lake_of_the_first_release_continues_after_one_run_on_spark(expected, 
     """Its routing state is only in Spark's checkpoints, one for each hop."""
     lake = unpacked("49e03d75-complete", tmp_path)
     release_hops.append(lake, tmp_path, 3)
-    route = [sys.executable, "-m", "clwl_spark", "route", "--hops", "4", "--lake", str(lake)]
-    subprocess.run(route, env=environment(), check=True)
+    for words in (["upgrade", "--engine", "spark"], ["route", "--hops", "4"]):
+        command = [sys.executable, "-m", "clwl_spark", *words, "--lake", str(lake)]
+        subprocess.run(command, env=environment(), check=True)
     assert paths(lake) == expected
     clwl(lake, "state", "verify")
     clwl(lake, "restate", "--from", "2026-09-02")

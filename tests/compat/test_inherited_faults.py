@@ -59,7 +59,7 @@ def as_release(folder, version):
     for name in IN_LEDGER - {"lake_properties", "stored_coverage"}:
         rows = stored_rows(folder, name)
         shutil.rmtree(folder / name, ignore_errors=True)
-        if rows.num_rows or name == "runs":
+        if rows.num_rows or name in ("runs", "loads"):
             create_in_folder(str(folder / name), TABLES_OF_A_LAKE[name])
             write_deltalake(folder / name, rows, mode="append")
     shutil.rmtree(folder / "_clwl_ledger")

@@ -100,6 +100,16 @@ def test_the_launcher_drops_one_option_and_keeps_the_words(tmp_path):
     assert done.stdout.splitlines() == ["-cp", "a b", "", "$HOME", "*"]
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(("version", "is_kept"), [("21.0.4", True), ("25", False)])
+def test_the_launcher_opens_a_package_only_if_that_java_has_it(tmp_path, version, is_kept):
+    fake_java(tmp_path / "java", version)
+    java = java_home(tmp_path / "cache", {"CLWL_JAVA_HOME": str(tmp_path / "java")})
+    option = "--add-opens=java.base/sun.security.action=ALL-UNNAMED"
+    printed = subprocess.check_output([java.path / "bin" / "java", option], text=True)
+    assert (option in printed) == is_kept
+
+
 def test_a_damaged_launcher_is_written_again(tmp_path):
     home = fake_java(tmp_path / "java", "17.0.1").parent.parent
     env = {"CLWL_JAVA_HOME": str(home)}
