@@ -328,10 +328,10 @@ class _Far:
     def __getattr__(self, name):
         return getattr(self.lake, name)
 
-    def append(self, *given):
-        if self.appends is not False:
-            self.lake.append(*given)
-        if self.appends is not None:
+    def append(self, table, *given):
+        if table != "messages" or self.appends is not False:
+            self.lake.append(table, *given)
+        if table == "messages" and self.appends is not None:
             raise SystemExit(9)
 
 

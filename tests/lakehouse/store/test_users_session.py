@@ -61,7 +61,7 @@ def test_the_transaction_of_the_users_session_skips_none_of_our_writes(lake):
 
 
 def test_a_merge_is_repeated_after_a_compaction(spark, tmp_path):
-    lake = Lake(spark, str(tmp_path))
+    lake = Lake(spark, str(tmp_path)).delta_tables
     lake.create([HISTORY])
     for qmgr in ("QM1", "QM2"):
         lake.append(HISTORY.name, history(lake, qmgr))

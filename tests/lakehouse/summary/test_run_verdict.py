@@ -36,20 +36,22 @@ def counts(document):
     return document["verdict"], {x["disposition"]: x["messages"] for x in document["dispositions"]}
 
 
-def test_a_late_file_has_its_own_verdict(lake, put, capsys):
+def test_a_run_has_the_verdict_of_the_puts_that_it_routes_or_restates(lake, put, capsys):
     put("TYPO", 1, 3, 5)
     first = lake.route(hops=2)
     assert (first.engine, first.verdict) == ("embedded", "harm")
     assert first.to_json()["run"]["rejections"] == {"NO_SNAPSHOT": 1}
-    put("Q", 2, 3, 4, 6)
+    put("Q", 6, 7, 8, 9)
     capsys.readouterr()
     assert main(["route", "--lake", lake.tables.root, "--hops=2", "--json"]) == 0
     routed = json.loads(capsys.readouterr().out)
     assert counts(routed) == ("harm", {"delivered": 4, "refused": 2})
     assert counts(routed["run"]) == ("ok", {"delivered": 4})
     period = routed["run"]["period"]
-    assert (period["first_put"][:10], period["last_put"][:10]) == ("2026-03-02", "2026-03-06")
+    assert (period["first_put"][:10], period["last_put"][:10]) == ("2026-03-06", "2026-03-09")
     assert counts(lake.route(hops=2).run.to_json()) == ("unknown", {})
+    put("Q", 4)  # A late put restates those after it.
+    assert counts(lake.route(hops=2).run.to_json()) == ("harm", {"delivered": 5, "refused": 1})
 
 
 def test_a_run_has_a_verdict_without_hops_and_when_they_are_added(lake, put, capsys):

@@ -4,7 +4,6 @@ A lake is generated and routed; what happened in it is written as queue managers
 would; another lake has the same topology, loads the records, and routes them.
 """
 
-import shutil
 from collections import Counter
 
 import pytest
@@ -60,7 +59,8 @@ def loaded(truth, folder, *texts, more=()):
     lake = Lake(truth.spark, str(folder / "loaded"))
     for table in (SNAPSHOTS, *SNAPSHOT_CONTENT):
         if truth.exists(table.name):
-            shutil.copytree(truth.path(table.name), lake.path(table.name))
+            lake.create([table])
+            lake.append(table.name, truth.read(table.name))
     for number, text in enumerate(texts):
         (folder / f"records{number}").write_text(text)
         run("load", folder / f"records{number}", "--lake", lake.root, *more, "--quiet")
