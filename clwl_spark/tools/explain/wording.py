@@ -5,10 +5,10 @@ Rows have the columns of `tables.ROUTE_CANDIDATES`.
 Source: SEMANTICS 4 (the rules and their order), R1, R3, R4.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from operator import itemgetter
-from typing import Final
+from typing import Any, Final
 
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RECENTLY_USED, SAME_ROUTE
 from clwl_spark.mq.text.plurals import plural
@@ -203,7 +203,7 @@ _TEXT_BY_RULE: Final[dict[int, Callable[[_Elimination], str]]] = {
 }
 
 
-def verdict_text(row: Row, why: str) -> str:
+def verdict_text(row: Mapping[str, Any], why: str) -> str:
     """Format why a destination is eliminated, as `rule 12: NETPRTY 3 < 5 on QM2`, or `route`."""
     if row[c.ELIMINATED_BY] is None:
         return "route"

@@ -8,6 +8,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.tools.explain.wording import verdict_text
 
 
 def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
@@ -23,13 +24,7 @@ def render_message_reallocation(message: Mapping[str, Any]) -> RenderableType:
 
 def _candidates_table(rows: Sequence[Mapping[str, Any]]) -> RenderableType:
     cells = [
-        (row["dest_qmgr"], row["channel"], row["status"], candidate_verdict(row)) for row in rows
+        (row["dest_qmgr"], row["channel"], row["status"], verdict_text(row, row["why"]))
+        for row in rows
     ]
     return Padding(Listing(("to", "channel", "status", "verdict"), cells), (1, 0, 0, 2))
-
-
-def candidate_verdict(row: Mapping[str, Any]) -> str:
-    """Return "route" for a usable destination, or the workload rule that eliminated it and why."""
-    if row["eliminated_by"] is None:
-        return "route"
-    return f"rule {row['eliminated_by']}: {row['why']}"

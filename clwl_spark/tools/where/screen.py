@@ -10,7 +10,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import EVIDENCE, Evidence
-from clwl_spark.tools.explain_reallocation.screen import candidate_verdict
+from clwl_spark.tools.explain.wording import verdict_text
 
 
 def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
@@ -91,6 +91,6 @@ def _candidate_lines(candidates: Sequence[Mapping[str, Any]]) -> list[str]:
     by_verdict: dict[str, list[str]] = {}
     for candidate in candidates:
         way = "(local)" if candidate[c.IS_LOCAL] else f"via {candidate[c.CHANNEL]}"
-        names = by_verdict.setdefault(candidate_verdict(candidate), [])
+        names = by_verdict.setdefault(verdict_text(candidate, candidate["why"]), [])
         names.append(f"{candidate[c.DEST_QMGR]} {way}")
     return [f"candidate {join_names(names)}: {verdict}" for verdict, names in by_verdict.items()]
