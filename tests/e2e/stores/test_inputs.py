@@ -101,7 +101,7 @@ def test_the_daily_job_fetches_only_new_captures_and_reports_what_is_missing(lan
             landing.put(f"topology/{at(day, 6):%F}-{file.name}", file.read_bytes())
         landing.upload(puts)
         landing.fetched()
-        assert main(["daily", *paths, "--lake=lake", "--json"]) == 0
+        assert main(["daily", *paths, "--lake=lake", "--json"]) == (1 if day else 0)
         printed = capsys.readouterr()
 
     dates = {name[:10] for name in landing.fetched() if name.endswith(".mqsc")}

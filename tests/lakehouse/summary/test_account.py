@@ -22,6 +22,7 @@ from support.lakes.served_lakes import serving
 import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.tables import LEDGER
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.metrics.metrics import read_lake_metrics
 
@@ -197,7 +198,8 @@ def test_the_next_days_job_reports_what_a_killed_job_changed(lake):
     write_puts(0, 19)
     lake.daily(records="records")
     write_channel_event(at(1, 2), is_running=True)
-    with killed_before(lambda _: has_failed_puts(lake)) as kill:
+    # A view cannot be read from within the ledger's commit, which holds its lock.
+    with killed_before(lambda table: table != LEDGER.name and has_failed_puts(lake)) as kill:
         lake.daily(records="records")
     assert kill.happened
 
