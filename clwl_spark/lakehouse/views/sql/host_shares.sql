@@ -309,8 +309,9 @@ tested AS (
     ) AS is_behind,
     -- Other queues can take a host's turns, but then its channel is used.
     has_weights AND is_route AND host_turns = 0 AND fair_share * all_balanced > leeway AS is_ahead
-  -- Taking turns leaves a host up to this many messages from its share.
-  FROM (SELECT *, channels + fair_share * all_channels AS leeway FROM summed) AS s
+  -- Taking turns leaves a host up to this many messages from its share. A host can be exactly that
+  -- far from it, so the last term keeps an engine's rounding from deciding the reason.
+  FROM (SELECT *, channels + fair_share * all_channels + 1e-6 AS leeway FROM summed) AS s
 ),
 phases AS (
   -- A stretch is divided where the catching up ends.
