@@ -16,7 +16,7 @@ from clwl_spark.tables.timestamps import (
     to_epoch_micros,
 )
 
-_OF_A_DAY: Final = re.compile(r"\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
+_OF_A_DAY: Final = re.compile(r"([01]\d|2[0-3]):\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
 
 TimeOption = str | datetime
 """A timestamp as ISO 8601 text, or as a datetime with a time zone."""

@@ -228,9 +228,8 @@ def _commit_options(table: DeltaTable, token: str, once: tuple[str, int] | None)
             # delta-rs would retry without looking for the token, and might commit twice.
             max_commit_retries=0 if token else None,
         ),
-        # None leaves the decision to the table's properties.
         "post_commithook_properties": PostCommitHookProperties(
-            cleanup_expired_logs=None if _should_clean_log(table) else False
+            cleanup_expired_logs=_should_clean_log(table)
         ),
     }
 

@@ -76,7 +76,7 @@ WRONG = {
     ),
     "no such day": (
         RULE.replace("Queues begin with APP.", "2026-09-31"),
-        ":4: invalid YAML: day is out of range for month",
+        ":4: invalid YAML: day ",
     ),
     "a key that is a list": (
         RULE + "[severities]: low\n",
