@@ -18,6 +18,7 @@ from clwl_spark.errors import (
     SetupError,
     UsageError,
 )
+from clwl_spark.lakehouse.store.creation import has_log
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.tables import SNAPSHOTS, TABLES
@@ -198,3 +199,9 @@ def test_a_name_that_was_typed_in_another_encoding_is_bad_input():
     sentence, code = describe_failure(raised.value)
     assert code == 2
     assert "not valid UTF-8" in sentence
+
+
+def test_a_table_whose_log_cannot_be_checked_does_not_count_as_missing(tmp_path):
+    (tmp_path / "_delta_log").symlink_to("_delta_log")  # Unlike a permission, this stops root too.
+    with pytest.raises(OSError, match="_delta_log"):
+        has_log(str(tmp_path))

@@ -10,7 +10,6 @@ import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Final
 
 from pyspark.sql import SparkSession
@@ -239,7 +238,7 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
     if (
         needs
         and (bool(settings.lake) and not locations.is_uri(settings.lake) and not is_session_given())
-        and not Path(settings.lake).is_dir()
+        and not locations.is_local_folder(settings.lake)
     ):
         raise MissingLakeError(needs, f"lake {settings.lake}")
 

@@ -25,7 +25,13 @@ from clwl_spark.lakehouse.store.retention import RETENTION_PROPERTIES
 from clwl_spark.lakehouse.store.table_access import note_written
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.files import as_store_error, is_file, write_new
-from clwl_spark.spark.filesystem.locations import absolute, base_name, is_store, join_path
+from clwl_spark.spark.filesystem.locations import (
+    absolute,
+    base_name,
+    is_local_folder,
+    is_store,
+    join_path,
+)
 from clwl_spark.tables import SNAPSHOTS, Column, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.ledger import NEEDS_LEDGER
@@ -53,7 +59,7 @@ def has_log(folder: str) -> bool:
     """Return whether the folder has a Delta log, without listing an object store."""
     log = join_path(folder, LOG)
     if not is_store(folder):
-        return Path(log).is_dir()
+        return is_local_folder(log)
     # Log clean-up deletes the first commit, but only once there is a checkpoint.
     return any(seen_fingerprint(join_path(log, name)) for name in (_FIRST_COMMIT, _LAST_CHECKPOINT))
 

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from functools import lru_cache, partial, reduce
-from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -52,7 +51,7 @@ from clwl_spark.spark.embedded import is_embedded, plain_path
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.files import parquet_file, parquet_source
-from clwl_spark.spark.filesystem.locations import base_name, is_store, is_uri, join_path
+from clwl_spark.spark.filesystem.locations import base_name, is_store, is_uri, join_path, local_mode
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.tables import SNAPSHOTS, Table
@@ -249,7 +248,7 @@ def is_absent(folder: str) -> bool:
     if is_store(folder):
         return not has_log(folder)
     # Only Spark can look at any other URI.
-    return not is_uri(folder) and not Path(folder).exists()
+    return not is_uri(folder) and not local_mode(folder)
 
 
 @dataclass(frozen=True, slots=True)

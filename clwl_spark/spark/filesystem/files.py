@@ -24,6 +24,8 @@ from clwl_spark.errors import StorageError
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.locations import (
     base_name,
+    is_local_file,
+    is_local_folder,
     is_store,
     join_path,
     split_store_uri,
@@ -63,13 +65,13 @@ def fingerprint(file: str) -> tuple[object, ...] | None:
 
 def is_file(file: str) -> bool:
     """Return whether a file exists, without listing its folder."""
-    return fingerprint(file) is not None if is_store(file) else Path(file).is_file()
+    return fingerprint(file) is not None if is_store(file) else is_local_file(file)
 
 
 def first_missing(files: Sequence[str]) -> str | None:
     """Return the first of the files that does not exist; None if all do."""
     if not files or not is_store(files[0]):
-        return next((x for x in files if not Path(x).is_file()), None)
+        return next((x for x in files if not is_local_file(x)), None)
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         presence = pool.map(is_file, files)
         return next((x for x, exists in zip(files, presence, strict=True) if not exists), None)
@@ -115,7 +117,7 @@ def list_files(folder: str) -> list[FileEntry]:
     """List the files in a folder, sorted by name; none if the folder is missing."""
     if not is_store(folder):
         entries = []
-        for file in sorted(Path(folder).iterdir()) if Path(folder).is_dir() else ():
+        for file in sorted(Path(folder).iterdir()) if is_local_folder(folder) else ():
             with suppress(FileNotFoundError):  # Its writer has just given it another name.
                 status = file.stat()
                 if S_ISREG(status.st_mode):

@@ -3,6 +3,7 @@
 import os
 import posixpath
 import re
+import stat
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path, PurePath, PurePosixPath
@@ -213,3 +214,23 @@ def _secret_values() -> set[str]:
         and _SECRET_VARIABLE.search(name.upper())
         and not name.endswith(_DESCRIBING)
     }
+
+
+def local_mode(path: str | Path) -> int:
+    """Return a local path's `st_mode`, or 0 if it does not exist.
+
+    Any other `OSError` is raised. `Path.exists` and its like return False for those in Python 3.14,
+    so a table that the user may not read would count as empty.
+    """
+    try:
+        return Path(path).stat().st_mode
+    except (FileNotFoundError, NotADirectoryError):
+        return 0
+
+
+def is_local_folder(path: str | Path) -> bool:
+    return stat.S_ISDIR(local_mode(path))
+
+
+def is_local_file(path: str | Path) -> bool:
+    return stat.S_ISREG(local_mode(path))

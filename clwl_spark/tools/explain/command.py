@@ -11,7 +11,6 @@ from clwl_spark.cli.base.options import TextParts, flag, switch
 from clwl_spark.cli.base.runner import LakeOrFiles, execute
 from clwl_spark.mq import jms
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.tables.timestamps import format_micros
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -86,6 +85,7 @@ def _repository_hint(
     from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.snapshots.table_source import MemoryTables
     from clwl_spark.tables import columns as c
+    from clwl_spark.tables.timestamps import format_micros
 
     if isinstance(context.source, MemoryTables):
         return

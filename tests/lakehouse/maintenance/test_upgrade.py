@@ -51,7 +51,7 @@ def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lak
     lacked = {x["table"]: x for x in told["tables"]}
     assert lacked["snapshots"]["columns"]
     # The embedded engine cannot go further, because the routing state is in Spark's checkpoint.
-    with cw.lake(lake, spark=spark) as opened, pytest.raises(EngineError, match="engine='spark'"):
+    with cw.lake(lake, spark=spark) as opened, pytest.raises(EngineError, match="--engine spark"):
         opened.upgrade()
     capsys.readouterr()
     after = tables_of(lake)
