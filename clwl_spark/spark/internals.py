@@ -171,17 +171,29 @@ def newest_delta_version(
     DESCRIBE DETAIL would replay the log in a job. Delta itself reads the log here, with the
     credentials that the catalog gives it.
     """
-    loaders = vars(spark).setdefault(_TABLE_LOADERS, {})
-    name = (catalog, schema, table)
     try:
-        if name not in loaders:
-            # A session with this setting accepts an outdated version.
-            may_be_stale = spark.conf.get("spark.databricks.delta.stalenessLimit", None) is not None
-            loaders[name] = None if may_be_stale else _TableLoader(spark, *name)
-        loader: _TableLoader | None = loaders[name]
-        return None if loader is None else loader.newest_version()
+        loader = _table_loader(spark, catalog, schema, table)
+        return None if loader.may_be_stale else loader.newest_version()
     except (Py4JError, PySparkException):
         return None
+
+
+def is_missing_in_catalog(spark: SparkSession, catalog: str, schema: str, table: str) -> bool:
+    """Return True if a catalog says that it has no such table. False can also mean unknown.
+
+    `Catalog.tableExists` will not do, because it can take a denied request for a missing table.
+    """
+    try:
+        return not _table_loader(spark, catalog, schema, table).exists()
+    except (Py4JError, PySparkException):
+        return False
+
+
+def _table_loader(spark: SparkSession, *name: str) -> "_TableLoader":
+    loaders: dict[tuple[str, ...], _TableLoader] = vars(spark).setdefault(_TABLE_LOADERS, {})
+    if name not in loaders:
+        loaders[name] = _TableLoader(spark, *name)
+    return loaders[name]
 
 
 class _TableLoader:
@@ -193,6 +205,9 @@ class _TableLoader:
         identifier = jvm.org.apache.spark.sql.connector.catalog.Identifier.of(namespace, table)
         plug_in = spark._jsparkSession.sessionState().catalogManager().catalog(catalog)
         self.load = partial(plug_in.loadTable, identifier)
+        self.exists = partial(plug_in.tableExists, identifier)
+        # A session with this setting accepts an outdated version.
+        self.may_be_stale = bool(spark.conf.get("spark.databricks.delta.stalenessLimit", None))
         self.last_seen: tuple[Any, DeltaVersion | None] = (None, None)
 
     def newest_version(self) -> DeltaVersion | None:

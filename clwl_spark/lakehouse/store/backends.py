@@ -34,7 +34,12 @@ from clwl_spark.lakehouse.store.spark_tables import (
     load_if_exists,
 )
 from clwl_spark.lakehouse.store.table_access import AccessedPaths
-from clwl_spark.lakehouse.store.table_copies import TableCopy, current_copy, table_detail
+from clwl_spark.lakehouse.store.table_copies import (
+    TableCopy,
+    current_copy,
+    is_still_missing,
+    table_detail,
+)
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.filesystem.locations import is_store, is_uri
 from clwl_spark.tables import TABLES
@@ -73,6 +78,8 @@ class SparkBackend:
 
     def copy(self, table: str) -> TableCopy | None:
         """Return what Spark has read of a table's newest version; None if it has no versions."""
+        if self.is_known_absent(table):
+            return None
         return current_copy(self.lake.spark, self.lake.sql_name(table))
 
     def open_log(self, table: str) -> DeltaTable | None:
@@ -101,11 +108,11 @@ class SparkBackend:
         return bool(self.mirror(table)) or load_if_exists(self.lake, table) is not None
 
     def is_known_absent(self, table: str) -> bool:
-        """Return whether a table certainly does not exist, without asking Spark."""
-        return False
+        """Return whether a table certainly does not exist, without trying to read it."""
+        return is_still_missing(self.lake.spark, self.lake.sql_name(table))
 
     def identity(self, table: str) -> tuple[str, int] | None:
-        """Return Delta's ID of a table, and its newest version; None if its log is unreadable."""
+        """Return Delta's ID of a table, and its newest version; None if it cannot be opened."""
         delta = self.open_log(table)
         if delta is not None:
             return str(delta.metadata().id), delta.version()
@@ -113,6 +120,8 @@ class SparkBackend:
         copy = self.copy(table)
         if copy is not None:
             return copy.version.table_id, copy.version.number
+        if not self.has_table(table):
+            return None
         detail = table_detail(self.lake.spark, self.lake.sql_name(table))
         return detail.id, self.lake.version(table)
 

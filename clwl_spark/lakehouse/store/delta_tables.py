@@ -340,6 +340,8 @@ class DeltaTables(WritableSource):
             return self.memory.exists(table)
         if self._readable_log(table) is not None:
             return True
+        if self.backend.is_known_absent(table):
+            return False
         # Asking the catalog is cheaper than loading the table, but it can only confirm a table.
         if not self.uses_delta_rs and is_known_table(self.spark, self.sql_name(table)):
             return True

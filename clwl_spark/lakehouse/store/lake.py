@@ -37,13 +37,16 @@ from clwl_spark.tables import (
     TABLES,
     Table,
 )
+from clwl_spark.tables.backlogs import HELD_PATHS
 
 _IN_MEMORY: Final = "memory://files"
 _NOT_AFTER_LEDGER: Final = frozenset(
-    table.name for table in (LEDGER, GATE_RESULTS, GATE_FAILURES, SAVED_STATES, ROUTER_MEMORY)
+    table.name
+    for table in (LEDGER, GATE_RESULTS, GATE_FAILURES, HELD_PATHS, SAVED_STATES, ROUTER_MEMORY)
 )
 """Writes to these need no commit of the ledger first. A gate's result holds whatever the ledger
-lacks. The state follows a batch's results, and a retry repeats what came between the two."""
+lacks, and a path that nothing refers to has no effect. The state follows a batch's results, and a
+retry repeats what came between the two."""
 
 
 @dataclass(frozen=True)

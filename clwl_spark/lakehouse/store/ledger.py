@@ -204,7 +204,9 @@ class Ledger:
 
 def _newest_version(tables: DeltaTables) -> tuple[str, int, *tuple[Hashable, ...]]:
     """Return the ledger's Delta ID and version, and what distinguishes it from a copy's."""
-    identity = tables.backend.identity(LEDGER.name) if tables.exists(LEDGER.name) else None
+    # With delta-rs, only `exists` reports a damaged log. On Spark it would be one more request.
+    may_exist = not tables.uses_delta_rs or tables.exists(LEDGER.name)
+    identity = tables.backend.identity(LEDGER.name) if may_exist else None
     if identity is None:
         return _MISSING
     table_id, number = identity

@@ -24,6 +24,8 @@ from clwl_spark.lakehouse.store.table_copies import (
     RECENT_COMMITS,
     after_append,
     after_merge,
+    is_still_missing,
+    note_missing,
     table_history,
     writing_through,
 )
@@ -91,12 +93,16 @@ def load_table(lake: TableNames, table: str) -> DataFrame:
 
 def load_if_exists(lake: TableNames, table: str) -> DataFrame | None:
     """Read a table with Spark's Delta reader; None if there is no such table."""
+    name = lake.sql_name(table)
+    if is_still_missing(lake.spark, name):
+        return None
     try:
         frame = load_table(lake, table)
         # With Spark Connect, this is the call that finds out whether the table exists.
         column_names = frame.columns
     except AnalysisException as error:
         if _MISSING_TABLE.search(str(error_condition(error))):
+            note_missing(lake.spark, name)
             return None
         raise
     return frame if column_names else None

@@ -34,7 +34,12 @@ from clwl_spark.spark.conf import (
     setting,
 )
 from clwl_spark.spark.frames import rows_at_hand, to_arrow
-from clwl_spark.spark.internals import DeltaVersion, has_jvm, newest_delta_version
+from clwl_spark.spark.internals import (
+    DeltaVersion,
+    has_jvm,
+    is_missing_in_catalog,
+    newest_delta_version,
+)
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.session_copies import origin_of
 from clwl_spark.tables.declare import to_arrow_schema
@@ -149,6 +154,7 @@ _COPIES: Final[WeakKeyDictionary[SparkSession, dict[str, TableCopy]]] = WeakKeyD
 """By session, because sessions can have different rights, and then by table name.
 
 A clone of a session shares the copies of the original."""
+_MISSING: Final[WeakKeyDictionary[SparkSession, set[str]]] = WeakKeyDictionary()
 
 
 def is_small_size(files: int, size: int) -> bool:
@@ -198,6 +204,26 @@ def current_copy(spark: SparkSession, name: str) -> TableCopy | None:
 def is_known_table(spark: SparkSession, name: str) -> bool:
     """Return True if a Delta table exists, as far as that can be seen without a query."""
     return _version_in_jvm(spark, name) is not None
+
+
+def note_missing(spark: SparkSession, name: str) -> None:
+    """Remember that a read has not found a table, for `is_still_missing`."""
+    if _NAME_IN_CATALOG.fullmatch(name) and has_jvm(spark) and not serverless_folder(spark):
+        _MISSING.setdefault(origin_of(spark), set()).add(name)
+
+
+def is_still_missing(spark: SparkSession, name: str) -> bool:
+    """Return True if a read has not found a table, and its catalog still lacks it.
+
+    Rarely used tables are missing in most lakes, and a job asks for them hundreds of times. This is
+    one request, whereas PySpark needs dozens to convert the error of a read. Only a read can be the
+    first to find out, because a catalog need not count a view as a table.
+    """
+    missing = _MISSING.get(origin_of(spark), set())
+    if name in missing and is_missing_in_catalog(spark, *name.strip("`").split("`.`")):
+        return True
+    missing.discard(name)
+    return False
 
 
 def is_known_without_files(spark: SparkSession, name: str) -> bool:

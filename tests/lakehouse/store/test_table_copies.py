@@ -136,6 +136,17 @@ def test_a_failed_write_is_not_applied_when_a_rival_takes_its_version(governed, 
     assert names(governed) == ["A", "B"]
 
 
+@pytest.mark.core
+def test_a_table_that_was_missing_is_seen_once_a_rival_has_created_it(governed, rival):
+    assert [governed.exists("queues"), governed.exists("queues")] == [False, False]
+    assert governed.backend.is_known_absent("queues")
+
+    rival.create([QUEUES])
+    register(rival, "queues")
+    assert governed.exists("queues")
+    assert governed.version("queues") == 0
+
+
 def test_the_ledger_in_a_catalog_follows_a_rival(governed, rival):
     register(rival, "_clwl_ledger")
     assert governed.greatest("count_marks", MARK_ID) == []
