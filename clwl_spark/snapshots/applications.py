@@ -5,7 +5,7 @@ instance, so an even spread is given as a range.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -160,7 +160,16 @@ def _unbalanced_detail(spread: _Spread) -> str:
         each = f"{fewest} to {fewest + 1}" if remainder else str(fewest)
         total = counted(spread.instances, "instance")
         parts.append(f"an even spread of {total} is {each} on each of {spread.members} members")
-    parts += _immovable_reasons(spread.instances, spread.movable, spread.reasons)
+    for reason, times in sorted(spread.reasons.items()):
+        meaning = f"{_REASONS[reason]}, " if reason in _REASONS else ""
+        parts.append(f"{counted(times, 'instance')} cannot move ({meaning}IMMREASN {reason})")
+    count = spread.instances
+    if not spread.reasons and count and spread.movable is not None and spread.movable < count:
+        parts.append(
+            f"{counted(count - spread.movable, 'instance')} cannot move, and DISPLAY APSTATUS "
+            "TYPE(LOCAL) shows why, such as a client that is not reconnectable or is in a "
+            "transaction"
+        )
     return "; ".join(parts)
 
 
@@ -177,17 +186,3 @@ def _cluster_total(
         return int(sum(row[column] for row in displayed))
     counts = [row[column] for row in by_member.values()]
     return sum(counts) if counts and None not in counts else None
-
-
-def _immovable_reasons(
-    count: int | None, movable: int | None, reasons: Counter[str]
-) -> Iterator[str]:
-    for reason, times in sorted(reasons.items()):
-        meaning = f"{_REASONS[reason]}, " if reason in _REASONS else ""
-        yield f"{counted(times, 'instance')} cannot move ({meaning}IMMREASN {reason})"
-    if not reasons and count and movable is not None and movable < count:
-        yield (
-            f"{counted(count - movable, 'instance')} cannot move, and DISPLAY APSTATUS "
-            "TYPE(LOCAL) shows why, such as a client that is not reconnectable or is in a "
-            "transaction"
-        )

@@ -6,7 +6,7 @@ it was captured completely. A *footer* is the text with which dmpmqcfg ends a co
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, tzinfo
@@ -18,7 +18,6 @@ from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
 from clwl_spark.mq.read.dumps import (
     LAST_KNOWN,
-    Dump,
     ends_within_command,
     find_dumps,
     is_failed_dump,
@@ -101,7 +100,13 @@ class CaptureFiles:
             file_counts.update(qmgrs)
             if not qmgrs:
                 useless.append(reading.source)
-            candidates += _parsed_candidates(reading, scanned.get((reading.source, _NO_QMGR)))
+            file = scanned.get((reading.source, _NO_QMGR))
+            for state in reading.states:
+                if file and state.objects:
+                    # `shown` objects come from DISPLAY output. `implied` ones are MQ's own, and
+                    # only altered.
+                    is_display = all(each.shown or each.implied for each in state.objects.values())
+                    candidates.append((state.qmgr, replace(file, is_display=is_display)))
 
         failures = [
             file.name for file in scanned.values() if file.is_failure and file.name in useless
@@ -147,19 +152,6 @@ class CaptureFiles:
         return set(filter(QMGR_NAME.fullmatch, qmgrs))
 
 
-def _parsed_candidates(
-    reading: FileReading, file: DefiningFile | None
-) -> Iterator[tuple[str, DefiningFile]]:
-    """Yield a file as a possible main file of each queue manager that it defines objects of."""
-    for state in reading.states:
-        if file and state.objects:
-            objects = state.objects.values()
-            # `shown` objects come from DISPLAY output. `implied` ones are MQ's own, and only
-            # altered.
-            is_display = all(mq_object.shown or mq_object.implied for mq_object in objects)
-            yield state.qmgr, replace(file, is_display=is_display)
-
-
 def _is_named_after(file: str, qmgr: str) -> bool:
     """Return whether a file's name has a queue manager's as a word, or its folder has that name."""
     path = PurePath(file)
@@ -187,19 +179,21 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
             is_last_known=text.startswith(LAST_KNOWN),
         )
         for dump in find_dumps(text):
-            _add_dump(
-                files,
-                dump,
-                DefiningFile(
-                    name,
-                    text_digest(dump.text),
-                    parse_stamp(dump.generated, zone),
-                    has_footer=dump.has_footer,
-                    is_damaged=dump.has_unanswered or ends_within_command(dump.text),
-                    is_filtered=dump.is_filtered,
-                    has_only_authorities=dump.has_only_authorities,
-                ),
+            file = DefiningFile(
+                name,
+                text_digest(dump.text),
+                parse_stamp(dump.generated, zone),
+                has_footer=dump.has_footer,
+                is_damaged=dump.has_unanswered or ends_within_command(dump.text),
+                is_filtered=dump.is_filtered,
+                has_only_authorities=dump.has_only_authorities,
             )
+            # Of several dumps of one queue manager in a file, the best counts, or else the last.
+            for qmgr in dump.qmgrs or [_NO_QMGR]:
+                earlier = files.get((name, qmgr))
+                has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
+                if not has_better_dump:
+                    files[name, qmgr] = file
         return FileReading(name, (), ())
 
     # `scan` stands in for the parser, so it gets the text of each file.
@@ -213,15 +207,3 @@ def parse_stamp(stamp: str, zone: tzinfo | None) -> datetime | None:
         time = datetime.fromisoformat(stamp)
         return time.replace(tzinfo=time.tzinfo or zone or UTC).astimezone(UTC)
     return None
-
-
-def _add_dump(files: dict[tuple[str, str], DefiningFile], dump: Dump, file: DefiningFile) -> None:
-    """List a dump's description `file` under each of its queue managers.
-
-    A file can hold several dumps of one queue manager. The best one counts, or else the last.
-    """
-    for qmgr in dump.qmgrs or [_NO_QMGR]:
-        earlier = files.get((file.name, qmgr))
-        has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
-        if not has_better_dump:
-            files[file.name, qmgr] = file

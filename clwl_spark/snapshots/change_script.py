@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import starmap
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.mq import commands, syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, TABLE_OF, Role
@@ -102,7 +102,12 @@ def _build_script(current: QmgrDefinitions, target: QmgrDefinitions) -> ChangeSc
         if (namelist.kind, namelist.name) not in wanted
         and any(namelist.name in command for command in script.commands)
     ]
-    script.commands += _suspension_commands(current, target)
+    for cluster in sorted(current.suspended.keys() | target.suspended.keys()):
+        is_wanted = target.suspended.get(cluster, False)
+        if is_wanted != current.suspended.get(cluster, False):
+            script.commands.append(
+                commands.suspend(cluster) if is_wanted else commands.resume(cluster)
+            )
     script.commands += _authority_commands(current, target, created)
     script.commands += _chlauth_commands(current, target)
 
@@ -155,7 +160,9 @@ def _add_object_commands(
     script: ChangeScript, old: ObjectDefinition | None, new: ObjectDefinition
 ) -> bool:
     """Append the MQSC that turns an object from `old` into `new`; return whether it is created."""
-    if old is None and _is_built_in(new):
+    # The QMGR exists without a DEFINE, and so does a partly known SYSTEM object.
+    is_built_in = new.kind == "qmgr" or (new.name.startswith("SYSTEM.") and not new.is_whole)
+    if old is None and is_built_in:
         old = ObjectDefinition(new.kind, new.subtype, new.name)
     if old is not None:
         changed = _changed_keywords(old, new)
@@ -239,13 +246,6 @@ def _assumed_values(definition: ObjectDefinition) -> dict[str, str | bool]:
     }
 
 
-def _suspension_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> Iterator[str]:
-    for cluster in sorted(current.suspended.keys() | target.suspended.keys()):
-        is_wanted = target.suspended.get(cluster, False)
-        if is_wanted != current.suspended.get(cluster, False):
-            yield commands.suspend(cluster) if is_wanted else commands.resume(cluster)
-
-
 def _authority_commands(
     current: QmgrDefinitions, target: QmgrDefinitions, created: Collection[_Key]
 ) -> Iterator[str]:
@@ -280,34 +280,21 @@ def _granted(authority_record: Row) -> set[str]:
     return set(unquote_list(authority_record.get(c.AUTHORITIES) or ""))
 
 
-class _RuleCommand(NamedTuple):
-    """A CHLAUTH rule, as a row of `definitions`, and its ACTION: REPLACE or REMOVE."""
-
-    rule: Row
-    action: str
-
-    def restricts_access(self) -> bool:
-        blocks = self.rule[c.SUBTYPE].startswith("BLOCK") or "NOACCESS" in self.rule[c.ATTRIBUTES]
-        return blocks if self.action == "REPLACE" else not blocks
-
-
 def _chlauth_commands(current: QmgrDefinitions, target: QmgrDefinitions) -> list[str]:
     """Return the SET CHLAUTH commands that reach `target`; restrictions last, to block nobody."""
-    rule_changes = [
-        _RuleCommand(rule, "REPLACE")
+
+    def restricts_access(change: tuple[Row, str]) -> bool:
+        rule, action = change
+        blocks = rule[c.SUBTYPE].startswith("BLOCK") or "NOACCESS" in rule[c.ATTRIBUTES]
+        return blocks if action == "REPLACE" else not blocks
+
+    changes = [
+        (rule, "REPLACE")
         for name, rule in target.rules.items()
         if rule[c.ATTRIBUTES] != current.rules.get(name, {}).get(c.ATTRIBUTES)
     ]
-    removed = without_keys(current.rules, target.rules)
-    rule_changes += [_RuleCommand(rule, "REMOVE") for rule in removed.values()]
-    rule_changes.sort(key=_RuleCommand.restricts_access)
-    return list(starmap(rule_command, rule_changes))
-
-
-def _is_built_in(definition: ObjectDefinition) -> bool:
-    """Return whether an object exists without a DEFINE: the QMGR, or a partly known SYSTEM one."""
-    is_system = definition.name.startswith("SYSTEM.") and not definition.is_whole
-    return definition.kind == "qmgr" or is_system
+    changes += [(rule, "REMOVE") for rule in without_keys(current.rules, target.rules).values()]
+    return list(starmap(rule_command, sorted(changes, key=restricts_access)))
 
 
 def _label(definition: ObjectDefinition) -> str:

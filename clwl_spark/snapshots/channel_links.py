@@ -37,7 +37,12 @@ def channel_links(source: TableSource, snapshot_id: str) -> dict[_Xmitq, str]:
 def _partners_by_definition(
     source: TableSource, snapshot: Snapshot, channels: Sequence[Row]
 ) -> dict[_Xmitq, set[str]]:
-    senders = _senders_with_receivers(channels)
+    by_name: dict[str, set[str]] = defaultdict(set)
+    for channel in channels:
+        if channel[c.CHLTYPE] in _RECEIVING:
+            by_name[channel[c.CHANNEL]].add(channel[c.QMGR])
+    # Each sender, with the other queue managers that have a receiver of its name.
+    senders = [(row, by_name[row[c.CHANNEL]] - {row[c.QMGR]}) for row in channels if row[c.XMITQ]]
     ambiguous = {qmgr for _, receivers in senders if len(receivers) > 1 for qmgr in receivers}
     addresses: dict[str, set[str]] = defaultdict(set)
     if ambiguous:
@@ -58,14 +63,6 @@ def _partners_by_definition(
         if len(qmgrs) > 1 and xmitq not in qmgrs:
             partners[host, xmitq] = {snapshot.groups.get(qmgr, qmgr) for qmgr in qmgrs}
     return partners
-
-
-def _senders_with_receivers(channels: Sequence[Row]) -> list[tuple[Row, set[str]]]:
-    receivers: dict[str, set[str]] = defaultdict(set)
-    for channel in channels:
-        if channel[c.CHLTYPE] in _RECEIVING:
-            receivers[channel[c.CHANNEL]].add(channel[c.QMGR])
-    return [(row, receivers[row[c.CHANNEL]] - {row[c.QMGR]}) for row in channels if row[c.XMITQ]]
 
 
 def _partners_by_status(

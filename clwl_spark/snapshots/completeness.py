@@ -104,7 +104,7 @@ def note_completeness(
     qmgr = states[0].qmgr
     key = make_key(QUEUE_MANAGERS.name, DEFAULT_OBSERVER, qmgr)
     scripted_at = _first_location(states, _is_scripted)
-    source = scripted_at or _first_location(states, _is_displayed_queue)
+    source = scripted_at or _first_location(states, lambda row: row.shown and row.kind == "queue")
     if key not in rows:
         if source is None:
             return False
@@ -124,10 +124,6 @@ def note_completeness(
 
 def _is_scripted(definition: Definition) -> bool:
     return not definition.shown and not definition.implied
-
-
-def _is_displayed_queue(definition: Definition) -> bool:
-    return definition.shown and definition.kind == "queue"
 
 
 def _first_location(

@@ -206,17 +206,14 @@ class ViewMerge:
             is_cached = key.table in CLUSTER_OBJECT_TABLES and key.observer != key.qmgr
             if is_cached and (key.observer, key.cluster) in repositories:
                 records[key.seen_by(DEFAULT_OBSERVER)].append(key)
-        return {
-            key: self._newest(views)
-            for key, views in records.items()
-            if key.without_cluster not in stale
-        }
-
-    def _newest(self, keys: Sequence[RowKey]) -> list[RowKey]:
-        """Keep the rows that were altered last, followed by those whose time is unknown."""
-        by_time = group_by(sorted(keys), lambda key: self.rows[key][c.ALTERED] or "")
-        undated = by_time.pop("", [])
-        return by_time.get(max(by_time, default=""), []) + undated
+        newest = {}
+        for key, views in records.items():
+            if key.without_cluster not in stale:
+                # The rows that were altered last, followed by those whose time is unknown.
+                by_time = group_by(sorted(views), lambda view: self.rows[view][c.ALTERED] or "")
+                undated = by_time.pop("", [])
+                newest[key] = by_time.get(max(by_time, default=""), []) + undated
+        return newest
 
     def _take_from_repositories(self, records: _RepositoryRecords) -> None:
         """Add or complete the definitions of cluster objects from full repositories' DISPLAYs."""
@@ -313,19 +310,15 @@ class ViewMerge:
             if definition_key not in self.rows:
                 continue
             before = self.rows[definition_key][c.SUSPENDED]
-            repository_decides = self._shows_suspend(records.get(definition_key, ()))
+            # A repository's SUSPEND counts only if it is as recent as the new files.
+            repository_decides = any(
+                self.rows[view][c.SUSPENDED] is not None and (self.merging or view in self.stated)
+                for view in records.get(definition_key, ())
+            )
             is_newly_displayed = key in self.stated and not repository_decides
             was_reset = before is None and definition_key in self.stated
             if (is_newly_displayed or was_reset) and suspended != bool(before):
                 self.rows[definition_key] = self.rows[definition_key] | {c.SUSPENDED: suspended}
-
-    def _shows_suspend(self, views: Sequence[RowKey]) -> bool:
-        """Return whether one of these rows has SUSPEND, and is as recent as the new files."""
-        return any(
-            self.rows[key][c.SUSPENDED] is not None
-            for key in views
-            if self.merging or key in self.stated
-        )
 
     def _fill_views(self, views: Sequence[RowKey], filled_before: AbstractSet[RowKey]) -> None:
         """Fill the attributes that DISPLAY output left out, from the objects' definitions."""

@@ -181,7 +181,10 @@ class QmgrDefinitions:
                 self._add_rows(table, rows)
         self._add_remaining_channels()
         receivers = _definition_rows(tables, "cluster_channels")
-        self._set_repositories(qmgr, receivers)
+        if clusters := repository_clusters(receivers):
+            existing = next((each for each in self.objects if each.kind == "qmgr"), None)
+            definition = existing or self._add_object("qmgr", "", qmgr, {})
+            self._set_clusters(definition, "REPOS", "REPOSNL", clusters)
         self.suspended = self._read_suspensions(receivers)
         self.objects.sort(key=lambda definition: KIND_ORDER.index(definition.kind))
 
@@ -293,25 +296,14 @@ class QmgrDefinitions:
         if len(clusters) == 1:
             definition.values[cluster_keyword] = quote_value(min(clusters))
         elif clusters:
-            definition.values[namelist_keyword] = self._substitute_namelist(clusters)
-
-    def _substitute_namelist(self, clusters: set[str]) -> str:
-        members = ",".join(map(quote_value, sorted(clusters)))
-        name = f"CLUSTERS.{zlib.crc32(members.encode()):08X}"
-        if name not in self._namelists:
-            self._namelists[name] = clusters
-            self.objects.append(
-                ObjectDefinition("namelist", "", name, {"NAMES": members}, is_whole=True)
-            )
-        return name
-
-    def _set_repositories(self, qmgr: str, receivers: Sequence[Row]) -> None:
-        clusters = repository_clusters(receivers)
-        if not clusters:
-            return
-        existing = next((each for each in self.objects if each.kind == "qmgr"), None)
-        definition = existing or self._add_object("qmgr", "", qmgr, {})
-        self._set_clusters(definition, "REPOS", "REPOSNL", clusters)
+            names = ",".join(map(quote_value, sorted(clusters)))
+            substitute = f"CLUSTERS.{zlib.crc32(names.encode()):08X}"
+            definition.values[namelist_keyword] = substitute
+            if substitute not in self._namelists:
+                self._namelists[substitute] = clusters
+                self.objects.append(
+                    ObjectDefinition("namelist", "", substitute, {"NAMES": names}, is_whole=True)
+                )
 
     def _read_suspensions(self, receivers: Sequence[Row]) -> dict[str, bool]:
         repository_for = repository_clusters(receivers)

@@ -1,6 +1,5 @@
 """List the changes from one snapshot to another, attribute by attribute."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import reduce
 from typing import Any, Final
@@ -114,37 +113,29 @@ def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> Da
     added_or_removed = F.when(F.col(OLD).isNull(), ADDED).when(F.col(NEW).isNull(), REMOVED)
 
     # Each pair of rows is exploded into one cell per attribute, and the equal cells are dropped.
-    attributes = list(compared.columns)
-    attribute_cells = [_attribute_cell(table.name, name) for name in attributes]
-    cells = F.array(_no_attribute_cell(attributes), *attribute_cells)
+    # An added or removed row lists the attributes that it sets, or else has one cell without a
+    # name. `queues_complete` is not MQ's.
+    is_in_both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
+    reported = other_than(compared.columns, c.QUEUES_COMPLETE)
+    values = [F.col(f"{side}.{name}").cast("string") for side in (OLD, NEW) for name in reported]
+    cells = [_cell(None, F.lit(None), F.lit(None), ~is_in_both & F.coalesce(*values).isNull())]
+    for name in compared.columns:
+        was = F.col(f"{OLD}.{name}")
+        now = F.col(f"{NEW}.{name}")
+        is_set = F.coalesce(was, now).isNotNull() & F.lit(name in reported)
+        differs = F.when(is_in_both, compared.differs(name)).otherwise(is_set)
+        cells.append(_cell(name, was, now, differs))
     return (
         compared.paired(old, new)
         .select(
             F.lit(table.name).alias(TABLE),
             key.alias(KEY),
             F.coalesce(added_or_removed, F.lit(CHANGED)).alias(CHANGE),
-            F.explode(cells).alias("cell"),
+            F.explode(F.array(*cells)).alias("cell"),
         )
         .where(F.col("cell.differs"))
         .select(TABLE, KEY, CHANGE, *(f"cell.{name}" for name in (ATTRIBUTE, OLD, NEW)))
     )
-
-
-def _no_attribute_cell(attributes: Sequence[str]) -> Column:
-    is_one_sided = F.col(OLD).isNull() | F.col(NEW).isNull()
-    reported = other_than(attributes, c.QUEUES_COMPLETE)
-    values = [F.col(f"{side}.{name}").cast("string") for side in (OLD, NEW) for name in reported]
-    return _cell(None, F.lit(None), F.lit(None), is_one_sided & F.coalesce(*values).isNull())
-
-
-def _attribute_cell(table: str, name: str) -> Column:
-    old = F.col(f"{OLD}.{name}")
-    new = F.col(f"{NEW}.{name}")
-    is_in_both = F.col(OLD).isNotNull() & F.col(NEW).isNotNull()
-    changed = effective_values(table).differs(name)
-    # An added or removed row lists the attributes that it sets. `queues_complete` is not MQ's.
-    is_set = F.coalesce(old, new).isNotNull() & F.lit(name != c.QUEUES_COMPLETE)
-    return _cell(name, old, new, F.when(is_in_both, changed).otherwise(is_set))
 
 
 def _cell(name: str | None, old: Column, new: Column, differs: Column) -> Column:

@@ -84,10 +84,17 @@ def export_snapshot(
         for row in exports.toLocalIterator():
             exported.rows += row["rows"]
             exported.left_out += [Omission(*omission) for omission in row["left_out"]]
-            if folder is None:
-                _add_first_file(exported, row[OWNER_COLUMN], row["contents"])
-            else:
+            if folder is not None:
                 exported.files += _write_files(folder, row[OWNER_COLUMN], row["contents"])
+                continue
+            # Only a queue manager's first file is returned, since a second would undo it.
+            exported.texts += row["contents"][:1]
+            if (more := len(row["contents"]) - 1) > 0:
+                why = (
+                    f"{more} more file(s) with different definitions of the same objects; use "
+                    "--out FOLDER to export them"
+                )
+                exported.left_out.append(Omission(row[OWNER_COLUMN], "", why))
     if not exported.files and not exported.texts:
         of_whom = f" for {qmgr}" if qmgr else ""
         raise InputError(
@@ -168,11 +175,3 @@ def _write_files(folder: Path, qmgr: str, contents: list[str]) -> list[Path]:
         path.write_text(text, encoding="utf-8")
         paths.append(path)
     return paths
-
-
-def _add_first_file(exported: ExportSummary, qmgr: str, contents: list[str]) -> None:
-    """Add only a queue manager's first MQSC file to an export, since a second would undo it."""
-    exported.texts += contents[:1]
-    if len(contents) > 1:
-        why = f"{len(contents) - 1} more file(s) with different definitions of the same objects"
-        exported.left_out.append(Omission(qmgr, "", f"{why}; use --out FOLDER to export them"))

@@ -85,16 +85,10 @@ def _spare_private_queues(
     postponed = []
     for key in sorted(effect.objects.keys() & private):
         definition = effect.objects.pop(key)
-        if any(_deletes(state, key) for state in own_states):
+        commands = (command for state in own_states for _, command in parsed_commands(state.open))
+        if any(each.verb == "DELETE" and (each.kind, each.name) == key for each in commands):
             postponed.append(FileState(effect.qmgr, effect.source, objects={key: definition}))
     return postponed
-
-
-def _deletes(state: FileState, key: Key) -> bool:
-    return any(
-        command.verb == "DELETE" and (command.kind, command.name) == key
-        for _, command in parsed_commands(state.open)
-    )
 
 
 def captures_with_deleted_copies(before: Tables, after: Tables) -> pa.Table:

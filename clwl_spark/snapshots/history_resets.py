@@ -114,29 +114,22 @@ def find_resets(
     affected = materialize(_affected_targets(pairs, differences))
     if is_known_empty(affected):
         return pairs.select(F.col(VIEWER).alias(c.QMGR), *PAIR, F.lit(False).alias(c.IS_RESET))
-    channels = _channels_in_both_snapshots(affected, differences.topology, materialize)
-    return (
-        pairs.join(_resetting_pairs(affected, channels), [VIEWER, *PAIR], "left")
-        .fillna({c.IS_RESET: False})
-        .withColumnRenamed(VIEWER, c.QMGR)
-        .select(c.QMGR, *PAIR, c.IS_RESET)
-    )
 
-
-def _channels_in_both_snapshots(
-    affected: DataFrame, topology: TopologyFrames, materialize: Materialize
-) -> DataFrame:
-    """Return the channels to the `_affected_targets` that each sender sees, before and after.
-
-    Grain: one row per (snapshot_id, viewer, qmgr, channel, cluster).
-    """
+    # The channels to these targets that each sender sees, before and after.
+    topology = differences.topology
     either_snapshot = F.explode(F.array(*PAIR)).alias(c.SNAPSHOT_ID)
     targets = affected.select(VIEWER, c.QMGR, either_snapshot).distinct()
     targets = broadcast_if_small(targets, materialize)
     senders = materialize(describe_viewers(targets.select(*VIEW_KEY).distinct(), topology))
     in_view = channels_in_view(senders, topology, targets).where(in_clusters(c.CLUSTER))
     with_status = with_channel_status(in_view, topology, targets)
-    return materialize(with_status.select(*VIEW_KEY, *_CHANNEL_KEY, *_WORKLOAD, c.STATUS_TIER))
+    channels = materialize(with_status.select(*VIEW_KEY, *_CHANNEL_KEY, *_WORKLOAD, c.STATUS_TIER))
+    return (
+        pairs.join(_resetting_pairs(affected, channels), [VIEWER, *PAIR], "left")
+        .fillna({c.IS_RESET: False})
+        .withColumnRenamed(VIEWER, c.QMGR)
+        .select(c.QMGR, *PAIR, c.IS_RESET)
+    )
 
 
 def _resetting_pairs(affected: DataFrame, channels: DataFrame) -> DataFrame:

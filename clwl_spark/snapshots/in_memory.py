@@ -82,7 +82,9 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
         read = snapshot_rows(open_tables(spark, inputs, fields, ignore), _UNNAMED)
 
     if name is None:
-        name = _default_name(read, valid_from, earlier)
+        name = _content_hash(read)
+        if valid_from and earlier and name in earlier.names:
+            name += f"-{valid_from.astimezone(UTC):%Y%m%dT%H%M%S.%f}".removesuffix(".000000")
     check_snapshot_name(name)
     tables = {table: with_snapshot_id(rows, name) for table, rows in read.items()}
 
@@ -115,34 +117,17 @@ def describe_dumps(files: Files) -> CaptureFiles:
     return CaptureFiles.of(newest_sources(sources), readings=(), zone=None)
 
 
-def _default_name(
-    tables: Tables, valid_from: datetime | None, earlier: EarlierSnapshots | None
-) -> str:
-    name = _content_hash(tables)
-    is_taken = earlier is not None and name in earlier.names
-    if valid_from is None or not is_taken:
-        return name
-    start = f"{valid_from.astimezone(UTC):%Y%m%dT%H%M%S.%f}".removesuffix(".000000")
-    return f"{name}-{start}"
-
-
 def _content_hash(tables: Tables) -> str:
     """Hash a snapshot's rows, whatever their order and whichever files they came from."""
     digest = xxhash.xxh64()
     for table in CONTENT:
         if rows := tables.get(table):
-            columns = other_than(TABLES[table].names, c.SOURCE)
-            digest.update("\n".join([table, *_sorted_lines(rows, columns)]).encode())
+            columns = rows.select(other_than(TABLES[table].names, c.SOURCE)).columns
+            # Lists are left out, because Arrow cannot cast them to text.
+            cells = [column.cast(pa.string()) for column in columns if not column.type.num_fields]
+            lines = pc.binary_join_element_wise(*cells, "\0", null_handling="replace")
+            digest.update("\n".join([table, *lines.sort().to_pylist()]).encode())
     return digest.hexdigest()[:12]
-
-
-def _sorted_lines(rows: pa.Table, columns: Sequence[str]) -> list[str]:
-    """Return each row as a line of text, without its lists, which Arrow cannot cast to text."""
-    cells = [
-        rows[column].cast(pa.string()) for column in columns if not rows[column].type.num_fields
-    ]
-    lines = pc.binary_join_element_wise(*cells, "\0", null_handling="replace")
-    return list(lines.sort().to_pylist())
 
 
 def _append_to_earlier(
@@ -155,7 +140,11 @@ def _append_to_earlier(
     for table in (*WRITABLE, SNAPSHOTS.name):
         new_rows = tables.get(table, source.arrow_schema(table).empty_table())
         if table == SNAPSHOTS.name:
-            old_rows = _as_whole_snapshots(source.in_memory(table, c.SNAPSHOT_ID, names))
+            # Each earlier snapshot is read whole, and not as changes to its base.
+            heads = source.in_memory(table, c.SNAPSHOT_ID, names)
+            position = heads.column_names.index(c.CHANGED_TABLES)
+            field = heads.field(position)
+            old_rows = heads.set_column(position, field, pa.nulls(heads.num_rows, field.type))
         else:
             old_rows = source.few_in_memory(table, c.SNAPSHOT_ID, names, MAX_ROWS_IN_MEMORY)
 
@@ -165,9 +154,3 @@ def _append_to_earlier(
         else:
             combined[table] = pa.concat_tables([old_rows, new_rows], promote_options="permissive")
     return combined
-
-
-def _as_whole_snapshots(snapshots: pa.Table) -> pa.Table:
-    position = snapshots.column_names.index(c.CHANGED_TABLES)
-    field = snapshots.field(position)
-    return snapshots.set_column(position, field, pa.nulls(snapshots.num_rows, field.type))

@@ -134,7 +134,19 @@ def inspect_all(
 ) -> Inspection:
     """Validate snapshots' DataFrames and compare them with the stored rows, in one query."""
     typed = {name: conform_to_table(frame, TABLES[name]) for name, frame in frames.items()}
-    summaries = _summarize_tables(source, snapshot_ids, frames)
+    # The query leaves out the tables that were and stay empty.
+    queries = []
+    for name, frame in frames.items():
+        is_new = source.is_known_without(name, c.SNAPSHOT_ID, snapshot_ids)
+        if not (is_new and is_known_empty(frame)):
+            queries.append(
+                _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=is_new)
+            )
+    summaries = dict.fromkeys(frames, _TableSummary())
+    if queries:
+        for name, *values in reduce(DataFrame.unionAll, queries).collect():
+            summaries[name] = _TableSummary(*values)
+
     for name, summary in summaries.items():
         if summary.violation is not None:
             key, violation_json = summary.violation
@@ -149,24 +161,6 @@ def inspect_all(
         changed={name: frozenset(summary.changed) for name, summary in summaries.items()},
         few=frozenset(name for name in frames if TABLES[name].keys and summaries[name].few),
     )
-
-
-def _summarize_tables(
-    source: TableSource, snapshot_ids: Sequence[str], frames: Mapping[str, DataFrame]
-) -> dict[str, _TableSummary]:
-    """Summarize all tables in one query, which leaves out those that were and stay empty."""
-    queries = []
-    for name, frame in frames.items():
-        is_new = source.is_known_without(name, c.SNAPSHOT_ID, snapshot_ids)
-        if not (is_new and is_known_empty(frame)):
-            queries.append(
-                _summarize_changes(source, TABLES[name], frame, snapshot_ids, is_new=is_new)
-            )
-    summaries = dict.fromkeys(frames, _TableSummary())
-    if queries:
-        for name, *values in reduce(DataFrame.unionAll, queries).collect():
-            summaries[name] = _TableSummary(*values)
-    return summaries
 
 
 def rows_to_change(
@@ -199,9 +193,21 @@ def _summarize_changes(
     compared = [
         column for column in table.columns if column.name in (*comparison.keys, *comparison.columns)
     ]
+    names = [column.name for column in compared]
+    keys = list(table.keys or names)
     new_rows = frame.select(*_select_uncast(compared, frame))
     if is_new:
-        return _summarize_new_rows(table, new_rows, snapshot_ids)
+        by_key = new_rows.groupBy(*keys).agg(
+            F.count(F.lit(1)).alias("new"),
+            F.min(_row_violation(table, snapshot_ids)).alias("row_violation"),
+        )
+        return by_key.agg(
+            F.sum("new").alias("rows"),
+            F.lit(0).cast("bigint").alias("replaced"),
+            F.collect_set(c.SNAPSHOT_ID).alias("changed"),
+            _first_violation(table, keys).alias("violation"),
+            F.lit(False).alias("few"),
+        ).select(F.lit(table.name).alias("table"), "*")
     stored = _stored_rows(source, table, snapshot_ids)
     old_rows = stored.select(*_select_uncast(compared, stored))
     both = new_rows.withColumn(_IS_NEW, F.lit(True)).unionByName(
@@ -209,8 +215,6 @@ def _summarize_changes(
     )
 
     # For each key, count and pick its new and its old row.
-    names = [column.name for column in compared]
-    keys = list(table.keys or names)
     row = F.struct(*names)
     by_key = both.groupBy(*keys).agg(
         F.count_if(_IS_NEW).alias("new"),
@@ -227,37 +231,18 @@ def _summarize_changes(
         F.sum("new").alias("rows"),
         F.count_if(is_replaced).alias("replaced"),
         F.collect_set(F.when(~is_same, F.col(c.SNAPSHOT_ID))).alias("changed"),
-        _first_violation(keys, _key_violation(table)).alias("violation"),
+        _first_violation(table, keys).alias("violation"),
         (are_most_same & are_stored_keys_unique).alias("few"),
     ).select(F.lit(table.name).alias("table"), "*")
 
 
-def _summarize_new_rows(table: Table, frame: DataFrame, snapshot_ids: Sequence[str]) -> DataFrame:
-    keys = list(table.keys or frame.columns)
-    by_key = frame.groupBy(*keys).agg(
-        F.count(F.lit(1)).alias("new"),
-        F.min(_row_violation(table, snapshot_ids)).alias("row_violation"),
-    )
-    return by_key.agg(
-        F.sum("new").alias("rows"),
-        F.lit(0).cast("bigint").alias("replaced"),
-        F.collect_set(c.SNAPSHOT_ID).alias("changed"),
-        _first_violation(keys, _key_violation(table)).alias("violation"),
-        F.lit(False).alias("few"),
-    ).select(F.lit(table.name).alias("table"), "*")
-
-
-def _key_violation(table: Table) -> Column:
-    """Return a column with a key's first constraint violation or duplication as JSON, or null."""
-    if not table.keys:
-        return F.col("row_violation")
-    reason = f"is part of a key ({', '.join(table.keys)}) that occurs more than once"
-    repeated = F.when(F.col("new") > 1, _violation_json(table.keys[-1], reason))
-    return F.coalesce("row_violation", repeated)
-
-
-def _first_violation(keys: Sequence[str], violation: Column) -> Column:
-    """Aggregate to the key and JSON description of the first row that violates a constraint."""
+def _first_violation(table: Table, keys: Sequence[str]) -> Column:
+    """Aggregate to the key and JSON description of the first row that is invalid or repeated."""
+    violation = F.col("row_violation")
+    if table.keys:
+        reason = f"is part of a key ({', '.join(table.keys)}) that occurs more than once"
+        repeated = F.when(F.col("new") > 1, _violation_json(table.keys[-1], reason))
+        violation = F.coalesce(violation, repeated)
     parts = [
         F.concat(F.lit(f"{column}="), F.coalesce(F.col(column).cast("string"), F.lit("null")))
         for column in keys

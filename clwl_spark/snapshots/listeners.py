@@ -12,7 +12,7 @@ from clwl_spark.mq.attributes import ATTRIBUTES, effective_value
 from clwl_spark.mq.read.records import SourcedRow
 from clwl_spark.mq.read.values import attributes_json
 from clwl_spark.mq.syntax import unquote_value
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.definitions import value_text
 from clwl_spark.snapshots.qmgr_rows import RowKey, make_key
 from clwl_spark.tables import DEFINITIONS, LISTENERS
@@ -44,22 +44,18 @@ def as_defined(listeners: Sequence[Row], definitions: Iterable[Row]) -> list[Row
 
 def record_definitions(rows: Mapping[RowKey, Row], stated: Iterable[SourcedRow]) -> None:
     """Store the defined values that a status hides, in place. `stated` is oldest first."""
-    for (qmgr, name), defined in _defined_values(stated).items():
+    defined_values: dict[tuple[str, str], Row] = {}
+    for row in stated:
+        if row.table == LISTENERS.name and not row.knows(c.STATUS):
+            key = (str(row.values[c.QMGR]), str(row.values[c.LISTENER]))
+            known = pick(row.values, filter(row.knows, DEFINED_COLUMNS.values()))
+            defined_values.setdefault(key, {}).update(known)
+
+    for (qmgr, name), defined in defined_values.items():
         listener = rows.get(make_key(LISTENERS.name, qmgr, name))
         definition = rows.get(make_key(DEFINITIONS.name, qmgr, "listener", name))
         if listener and definition:
             _record_definition(listener, definition, defined)
-
-
-def _defined_values(stated: Iterable[SourcedRow]) -> dict[tuple[str, str], Row]:
-    listeners: dict[tuple[str, str], Row] = {}
-    for row in stated:
-        if row.table == LISTENERS.name and not row.knows(c.STATUS):
-            key = (str(row.values[c.QMGR]), str(row.values[c.LISTENER]))
-            defined = listeners.setdefault(key, {})
-            for column in filter(row.knows, DEFINED_COLUMNS.values()):
-                defined[column] = row.values[column]
-    return listeners
 
 
 def _record_definition(listener: Row, definition: Row, defined: Row) -> None:

@@ -116,11 +116,16 @@ def _cluster_object_records(
 
 
 def _status_records(visible: Mapping[str, Sequence[Row]]) -> Iterator[_Record]:
-    for table in _DISPLAY_ONLY_TABLES:
+    for table, names in _DISPLAY_ONLY_TABLES.items():
         for row in visible.get(table, []):
             if table == "listeners" and not row.get(c.STATUS):
                 continue
-            pairs = [*_status_names(table, row), *_display_attributes(row, KEYWORDS[table])]
+            pairs = [(keyword, row[column]) for keyword, column in names.items()]
+            if table == "queue_status":
+                pairs.append(("TYPE", "QUEUE"))
+            if subject := values.SUBJECTS.get(row.get(c.STATUS_TYPE, "")):
+                pairs.append((subject, row[c.SUBJECT]))
+            pairs += _display_attributes(row, KEYWORDS[table])
             if table == "subscriptions":
                 pairs += timestamp_attributes(row, "ALT")
             yield _Record(table.removeprefix("message_"), pairs)
@@ -152,23 +157,19 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
         defined = {
             _object_key(table, row): row for row in rows if row.get(c.OBSERVER) == DEFAULT_OBSERVER
         }
-        visible = [
-            _with_defaults(table, row, defined.get(_object_key(table, row), {})) for row in visible
-        ]
+        # Ingest would fill a null from the definition, so it is written as MQ's default.
+        for position, row in enumerate(visible):
+            definition = defined.get(_object_key(table, row), {})
+            visible[position] = row | {
+                column: column_default(table, column)
+                for column, value in row.items()
+                if value is None and definition.get(column) is not None
+            }
     return sorted(visible, key=lambda row: row_label(table, row))
 
 
 def _object_key(table: str, row: Row) -> tuple[object, ...]:
     return tuple(map(row.get, other_than(KEYS[table], c.OBSERVER)))
-
-
-def _with_defaults(table: str, row: Row, defined: Row) -> Row:
-    """Replace a displayed row's nulls with MQ's defaults where ingest would use the definition."""
-    return row | {
-        column: column_default(table, column)
-        for column, value in row.items()
-        if value is None and defined.get(column) is not None
-    }
 
 
 def _cluster_channel_record(qmgr: str, row: Row) -> _Record:
@@ -223,7 +224,10 @@ def _cluster_object_record(table: str, row: Row) -> Pairs:
     if table == "topics":
         head = [("TOPIC", row[c.TOPIC]), ("TYPE", "CLUSTER")]
     else:
-        head = [("QUEUE", row[c.QUEUE]), *_cluster_type(row)]
+        head = [("QUEUE", row[c.QUEUE])]
+        if (qtype := row.get(c.QTYPE)) is not None:
+            is_qmgr_alias = qtype == "QREMOTE" and row.get(c.RNAME) == ""
+            head += [("TYPE", "QCLUSTER"), ("CLUSQT", "QMGR" if is_qmgr_alias else qtype)]
     host = [("CLUSQMGR", row[c.QMGR]), ("CLUSTER", row[c.CLUSTER])]
     return [
         *head,
@@ -231,24 +235,6 @@ def _cluster_object_record(table: str, row: Row) -> Pairs:
         *_display_attributes(row, KEYWORDS[table]),
         *timestamp_attributes(row, "CLUS"),
     ]
-
-
-def _cluster_type(row: Row) -> Pairs:
-    """Return a queue's TYPE and CLUSQT. A QREMOTE with a blank RNAME is a queue manager alias."""
-    qtype = row.get(c.QTYPE)
-    if qtype is None:
-        return []
-    is_alias = qtype == "QREMOTE" and row.get(c.RNAME) == ""
-    return [("TYPE", "QCLUSTER"), ("CLUSQT", "QMGR" if is_alias else qtype)]
-
-
-def _status_names(table: str, row: Row) -> Pairs:
-    pairs = [(keyword, row[column]) for keyword, column in _DISPLAY_ONLY_TABLES[table].items()]
-    if table == "queue_status":
-        pairs.append(("TYPE", "QUEUE"))
-    if keyword := values.SUBJECTS.get(row.get(c.STATUS_TYPE, "")):
-        pairs.append((keyword, row[c.SUBJECT]))
-    return pairs
 
 
 def _display_attributes(row: Row, keywords: Mapping[str, str]) -> Pairs:
@@ -308,7 +294,13 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
 
     first_file = sorted(map(capture_comment, rows.get("captures", ())))
     first_file += first_definitions
-    first_file += _suspension_and_security_commands(defined)
+    for cluster, is_suspended in defined.suspended.items():
+        first_file.append(commands.suspend(cluster) if is_suspended else commands.resume(cluster))
+    for record in defined.authorities:
+        granted = (record.get(c.AUTHORITIES) or "NONE").split(",")
+        first_file.append(commands.wrap_command(authority_command("SET", record, AUTHADD=granted)))
+    for rule in defined.rules.values():
+        first_file.append(commands.wrap_command(rule_command(rule, "REPLACE")))
     if output:
         first_file.append(output.rstrip("\n"))
     header = [f"* Queue manager name: {qmgr}", _WARNING]
@@ -333,16 +325,6 @@ def _definitions_by_file(definitions: Sequence[ObjectDefinition]) -> list[list[s
         files[file_number] += _definition_lines(definition)
         times_defined[definition.kind, definition.name] += 1
     return list(files.values())
-
-
-def _suspension_and_security_commands(defined: QmgrDefinitions) -> Iterator[str]:
-    for cluster, is_suspended in defined.suspended.items():
-        yield commands.suspend(cluster) if is_suspended else commands.resume(cluster)
-    for record in defined.authorities:
-        granted = (record.get(c.AUTHORITIES) or "NONE").split(",")
-        yield commands.wrap_command(authority_command("SET", record, AUTHADD=granted))
-    for rule in defined.rules.values():
-        yield commands.wrap_command(rule_command(rule, "REPLACE"))
 
 
 def _definition_lines(definition: ObjectDefinition) -> Iterator[str]:

@@ -3,7 +3,7 @@
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from itertools import combinations, product, starmap
 from pathlib import Path, PurePath
@@ -111,7 +111,14 @@ def propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[st
     """Guess each MQSC file's queue manager, and an environment if folders repeat its objects."""
     default = only_name(owners.declared_names())
     proposals = _group_files(owners, files, default)
-    _label_by_folder(proposals)
+    folders = [str(absolute_path(proposal.folder)) for proposal in proposals]
+    top = Path(os.path.commonpath(folders or ["/"]))
+    groups_per_folder = Counter(proposal.folder for proposal in proposals)
+    for proposal in proposals:
+        parts = list(absolute_path(proposal.folder).relative_to(top).parts)
+        if groups_per_folder[proposal.folder] > 1:
+            parts.append(proposal.label)
+        proposal.label = re.sub(r"[^\w.-]", "-", "-".join(parts) or proposal.label)
     # A group without a queue manager gets its label if it has a peer, and else the default.
     for first, second in combinations(proposals, 2):
         if first.is_peer(second):
@@ -132,17 +139,6 @@ def propose_entries(owners: Owners, files: Collection[str]) -> dict[str, dict[st
         for reading in proposal.files:
             entries[reading.source] = entry
     return entries
-
-
-def _label_by_folder(proposals: Sequence[_Proposal]) -> None:
-    folders = [str(absolute_path(proposal.folder)) for proposal in proposals]
-    top = Path(os.path.commonpath(folders or ["/"]))
-    groups_per_folder = Counter(proposal.folder for proposal in proposals)
-    for proposal in proposals:
-        parts = list(absolute_path(proposal.folder).relative_to(top).parts)
-        if groups_per_folder[proposal.folder] > 1:
-            parts.append(proposal.label)
-        proposal.label = re.sub(r"[^\w.-]", "-", "-".join(parts) or proposal.label)
 
 
 def _guess_qmgr_name(owners: Owners, script: FileReading, default: str) -> str:

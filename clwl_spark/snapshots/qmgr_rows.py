@@ -7,7 +7,7 @@ records which, so that they can be filled in again when the definition changes.
 Source: CONTRACT, "What MQ's texts become", 1.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import reduce
 from itertools import repeat
 from typing import Any, Final
@@ -181,6 +181,11 @@ def is_displayed(row: Mapping[str, Any]) -> bool:
 
 def is_self_display(row: Mapping[str, Any]) -> bool:
     return is_displayed(row) and row[c.OBSERVER] == row.get(c.QMGR)
+
+
+def is_owners_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
+    """Match definitions and owners' displays of their objects, with Spark's or Arrow's columns."""
+    return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
 
 
 def defined_rows(tables: Tables, table: str) -> list[Row]:

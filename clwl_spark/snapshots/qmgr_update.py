@@ -202,21 +202,17 @@ def apply_qmgr_files(
         updated.count("queue_managers")
     if merging:
         updated.stated_keys |= new_repository_keys(updated.rows, earlier, qmgr)
-    updated.used = updated.used or _has_accepted_command(states, rejects)
-    existing = {(_KINDS[key.table], _object_name(key)) for key in rows_of(updated.rows, *_KINDS)}
-    updated.rejects = [_with_consequence(reject, existing) for reject in (*rejects, *conflicts)]
-    return updated
-
-
-def _has_accepted_command(states: Sequence[FileState], rejects: Sequence[Reject]) -> bool:
-    """Return whether the files have a usable command of a kind that need not give a row."""
+    # Some usable commands need not give a row.
     rejected = {(reject.file, reject.line) for reject in rejects}
-    return any(
+    updated.used |= any(
         state.suspensions
         or state.rules
         or any((state.source, command.line) not in rejected for command in state.open)
         for state in states
     )
+    existing = {(_KINDS[key.table], _object_name(key)) for key in rows_of(updated.rows, *_KINDS)}
+    updated.rejects = [_with_consequence(reject, existing) for reject in (*rejects, *conflicts)]
+    return updated
 
 
 def _apply_rows(
@@ -490,23 +486,18 @@ def _apply_row(updated: UpdatedRows, row: SourcedRow, key: RowKey, values: Row) 
     # A row that states all columns replaces the old one. Any other is laid over it.
     retained = {} if columns is None else old
     altered = row.stamp or retained.get(c.ALTERED)
-    source = _unchanged_source(old, stated) or location
+    # The old source stays if the new values add nothing.
+    source = old.get(c.SOURCE) or location
+    changes_values = any(old.get(column) != value for column, value in stated.items())
+    reveals_cluster = c.CLUSTER in stated and source.endswith(NOT_PLACED)
+    if changes_values or reveals_cluster or is_from_repository(source):
+        source = location
     # Of two filter marks, the alphabetically first leaves out less, and so describes both displays.
     old_mark = filter_mark(old)
     source = source.removesuffix(old_mark) + min(old_mark, row.filtered)
     source = with_cached_columns(source, cached_columns(retained) - stated.keys())
     updated.rows[key] = {**retained, **stated, c.SOURCE: source, c.ALTERED: altered}
     return stated
-
-
-def _unchanged_source(old: Row, stated: Row) -> str | None:
-    """Return a row's existing `file:line` if newly ingested values add nothing; else None."""
-    source: str | None = old.get(c.SOURCE)
-    changes_values = any(old.get(column) != value for column, value in stated.items())
-    reveals_cluster = c.CLUSTER in stated and (source or "").endswith(NOT_PLACED)
-    if changes_values or reveals_cluster or is_from_repository(source):
-        return None
-    return source
 
 
 def _stated_columns(row: SourcedRow, values: Row) -> frozenset[str] | None:

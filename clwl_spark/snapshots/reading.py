@@ -270,7 +270,8 @@ def _merge_views(
     """Fill gaps in a snapshot's definitions from its DISPLAY output, and the reverse, in place."""
     inventories = Inventories(tables[CAPTURES.name], earlier, stated, merging)
     merge = ViewMerge({}, stated, merging, inventories)
-    if not any(_has_displayed_rows(tables[table]) for table in TABLES_WITH_VIEWS):
+    observers = (tables[table][c.OBSERVER] for table in TABLES_WITH_VIEWS)
+    if not any(pc.any(pc.not_equal(column, DEFAULT_OBSERVER)).as_py() for column in observers):
         return merge
     merge.rows = {
         row_key(table, row): row for table in TABLES_WITH_VIEWS for row in tables[table].to_pylist()
@@ -280,10 +281,6 @@ def _merge_views(
     merge.run()
     tables.update(_as_tables(merge.rows))
     return merge
-
-
-def _has_displayed_rows(rows: pa.Table) -> bool:
-    return bool(pc.any(pc.not_equal(rows[c.OBSERVER], DEFAULT_OBSERVER)).as_py())
 
 
 def count_changes(before: Tables, after: Tables) -> dict[str, dict[str, int]]:

@@ -19,11 +19,16 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import ATTRIBUTES
 from clwl_spark.mq.read.captures import copy_subject
-from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType, QueueType
+from clwl_spark.mq.vocabulary import SHARED, ChannelType, QueueType
 from clwl_spark.rows import Row, only_keys, without_empty, without_nulls
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import is_from_repository
-from clwl_spark.snapshots.qmgr_rows import fill_from_definition, is_displayed, row_key
+from clwl_spark.snapshots.qmgr_rows import (
+    fill_from_definition,
+    is_displayed,
+    is_owners_view,
+    row_key,
+)
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
@@ -52,7 +57,7 @@ class Membership(dict[str, str]):
         """Read it from one snapshot's rows of `queue_managers`."""
         if not pc.any(pc.not_equal(queue_managers[c.QSGNAME], "")).as_py():
             return cls()
-        own_rows = queue_managers.filter(_is_own(pc.field)).to_pylist()
+        own_rows = queue_managers.filter(is_owners_view(pc.field)).to_pylist()
         # Definitions come first, so that a queue manager's own DISPLAY overrides them.
         groups = {row[c.QMGR]: row[c.QSGNAME] for row in sorted(own_rows, key=is_displayed)}
         return cls(sorted(without_empty(groups).items()))
@@ -199,7 +204,7 @@ class SharingGroups:
     ) -> Any:  # noqa: ANN401
         """Match members' own rows that have one of the names, with Spark's or Arrow's columns."""
         is_named = col(c.QMGR).isin(self._qmgrs) & col(_NAMED_BY[table]).isin(list(names))
-        return is_named & _is_own(col) if c.OBSERVER in TABLES[table].names else is_named
+        return is_named & is_owners_view(col) if c.OBSERVER in TABLES[table].names else is_named
 
     def _member_rows(self, table: str) -> pa.Table:
         if table not in self._stored:
@@ -245,7 +250,7 @@ class SharingGroups:
         definitions = self._member_rows(DEFINITIONS.name)
         qsgdisp = pc.struct_field(pc.extract_regex(definitions[c.ATTRIBUTES], _DISPOSITION), 0)
         tables = {
-            QUEUES.name: self._member_rows(QUEUES.name).filter(_is_own(pc.field)),
+            QUEUES.name: self._member_rows(QUEUES.name).filter(is_owners_view(pc.field)),
             DEFINITIONS.name: definitions.append_column(c.QSGDISP, pc.utf8_upper(qsgdisp)),
         }
         for table, rows in tables.items():
@@ -288,24 +293,22 @@ class SharingGroups:
         if partial:
             to_replace.add(best.qmgr)
 
-        new_rows = {}
-        for member in self._groups[key.snapshot_id].named(key.group):
-            own = by_member.get(member, [])
-            has_deleted_copy = self._has_deleted_copy(member, key, best)
-            is_unlisted = not any(map(_is_definition, own)) and not has_deleted_copy
-            if is_unlisted or member in to_replace:
-                new_rows[member] = _copied(table, definition, member, own)
-        return new_rows
-
-    def _has_deleted_copy(self, member: str, key: _GroupObject, best: _Listing) -> bool:
-        """Return whether a member that does not list an object is known to have no copy of it."""
+        # These captures show that a member which does not list the object has no copy of it.
         subjects = [copy_subject(key.kind, key.name)]
         if best.disposition == COPY:
             # A member can delete its copy, so its own complete list counts.
             subjects += [key.kind.upper(), "DUMP"]
-        return any(
-            (key.snapshot_id, member, subject) in self._complete_captures for subject in subjects
-        )
+        new_rows = {}
+        for member in self._groups[key.snapshot_id].named(key.group):
+            own = by_member.get(member, [])
+            has_deleted_copy = any(
+                (key.snapshot_id, member, subject) in self._complete_captures
+                for subject in subjects
+            )
+            is_unlisted = not any(map(_is_definition, own)) and not has_deleted_copy
+            if is_unlisted or member in to_replace:
+                new_rows[member] = _copied(table, definition, member, own)
+        return new_rows
 
 
 def _outdated_and_partial(listings: Sequence[_Listing]) -> tuple[set[str], set[str]]:
@@ -340,11 +343,6 @@ def listing_key(table: str, row: Row) -> MemberObject:
 
 def _kind(table: str, stored: str) -> str:
     return stored if table == DEFINITIONS.name else _NAMED_BY[table]
-
-
-def _is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-    """Match definitions and owners' displays of their objects, with Spark's or Arrow's columns."""
-    return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
 
 
 def _is_definition(row: Row) -> bool:

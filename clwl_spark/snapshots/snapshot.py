@@ -18,6 +18,7 @@ from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, Ta
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
 from clwl_spark.snapshots.table_source import (
     TableSource,
@@ -377,10 +378,26 @@ class Snapshot(TableSource):
 
     def _fetch(self, lookup: _Lookup, values: list[str]) -> pa.Table:
         """Read the rows whose column has one of `values`, from memory or else with a query."""
-        rows = self.held(lookup.table)
+        table, name, observer, any_case = lookup
+        has_observer = c.OBSERVER in TABLES[table].names
+        rows = self.held(table)
         if rows is None:
-            return to_arrow(_look_up_in_frame(self.read_or_empty(lookup.table), lookup, values))
-        return _look_up_in_arrow(rows, lookup, values)
+            column = F.upper(name) if any_case else F.col(name)
+            frame = self.read_or_empty(table).where(column.isin(*values))
+            if has_observer:
+                frame = frame.where(
+                    F.col(c.OBSERVER) == observer if observer else is_owners_view(F.col)
+                )
+            return to_arrow(frame)
+
+        cells = pc.utf8_upper(rows[name]) if any_case else rows[name]
+        rows = rows.filter(pc.is_in(cells, pa.array(values, cells.type)))
+        if not has_observer:
+            return rows
+        if observer:
+            return rows.filter(pc.equal(rows[c.OBSERVER], observer))
+        is_definition = pc.equal(rows[c.OBSERVER], DEFAULT_OBSERVER)
+        return rows.filter(pc.or_(is_definition, pc.equal(rows[c.OBSERVER], rows[c.QMGR])))
 
     def check(self) -> None:
         """Raise LakeStateError if a table has the same key twice."""
@@ -545,29 +562,6 @@ def _filters_without_topics(senders: _SenderFilters, hosts: set[str]) -> dict[st
         "topics": senders.display,
         "subscriptions": lambda col: ~every_row(col),
     }
-
-
-def _look_up_in_frame(rows: DataFrame, lookup: _Lookup, values: list[str]) -> DataFrame:
-    column = F.upper(lookup.column) if lookup.any_case else F.col(lookup.column)
-    matching = rows.where(column.isin(*values))
-    if c.OBSERVER not in TABLES[lookup.table].names:
-        return matching
-    observer = F.col(c.OBSERVER)
-    if lookup.observer:
-        return matching.where(observer.isin(lookup.observer))
-    return matching.where(observer.isin(F.lit(DEFAULT_OBSERVER), F.col(c.QMGR)))
-
-
-def _look_up_in_arrow(rows: pa.Table, lookup: _Lookup, values: list[str]) -> pa.Table:
-    column = pc.utf8_upper(rows[lookup.column]) if lookup.any_case else rows[lookup.column]
-    matching = rows.filter(pc.is_in(column, pa.array(values, column.type)))
-    if c.OBSERVER not in TABLES[lookup.table].names:
-        return matching
-    observer = matching[c.OBSERVER]
-    if lookup.observer:
-        return matching.filter(pc.equal(observer, lookup.observer))
-    is_definition = pc.equal(observer, DEFAULT_OBSERVER)
-    return matching.filter(pc.or_(is_definition, pc.equal(observer, matching[c.QMGR])))
 
 
 def _one_row_per_object(table: Table, rows: Iterable[Row]) -> list[Row]:

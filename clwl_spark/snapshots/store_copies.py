@@ -79,21 +79,17 @@ def _add_copies(
         copies.versions[path] = file.version
         copies.deferred[path] = file
         if is_known(file.uri, file.version):
-            _write_placeholder(path, file.size)
+            # With a sparse file, the folder is listed by the same rules as a local one.
+            with _explaining_copy_errors():
+                path.parent.mkdir(parents=True, exist_ok=True)
+                with path.open("wb") as placeholder:
+                    placeholder.truncate(file.size)
         else:
             new.append(path)
     copies.fetch(new)
     is_one_file = files[0].uri == uri
     _copy_project(uri.rpartition("/")[0] if is_one_file else uri, folder)
     copies.paths.append(copy_path(folder, uri))
-
-
-def _write_placeholder(path: Path, size: int) -> None:
-    """Create a sparse file, so that the folder is listed by the same rules as a local one."""
-    with _explaining_copy_errors():
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open("wb") as file:
-            file.truncate(size)
 
 
 @contextmanager

@@ -137,7 +137,13 @@ class CleanRows(NamedTuple):
 
 def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = ()) -> CleanRows:
     """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
-    texts, invalid_flags = _without_deleted_rows(table, texts)
+    invalid_flags = []
+    if IS_DELETED in texts.column_names:
+        # A row that only marks a deletion is dropped.
+        parse = _parser(table, Column(IS_DELETED, "boolean", ""), are_names_checked=False)
+        is_deleted, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
+        invalid_flags = list(_invalid_rows(table, texts, IS_DELETED, reasons))
+        texts = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
     texts = without_blank_rows(texts)
     rows, invalid = convert_values(table, texts, are_names_checked=True)
     invalid += invalid_flags
@@ -145,7 +151,11 @@ def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = (
         _, reasons = _convert_cells(texts[ENDED], _require_open_end, pa.string())
         invalid += _invalid_rows(table, texts, VALID_TO, reasons, field=ENDED)
     if table is QUEUES:
-        rows = _with_queue_types(rows)
+        types = rows[c.QTYPE]
+        for queue_type, columns in _SIGNS_OF_TYPE.items():
+            is_shown = reduce(pc.or_, (_has_value(rows[column]) for column in columns))
+            types = pc.coalesce(types, pc.if_else(is_shown, queue_type, None))
+        rows = rows.set_column(rows.column_names.index(c.QTYPE), c.QTYPE, types)
     for column, is_invalid, reason in _row_faults(table, texts, rows):
         reasons = pc.if_else(is_invalid, reason, None)
         invalid += _invalid_rows(table, texts, column, reasons)
@@ -158,16 +168,6 @@ def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = (
         invalid += _invalid_rows(table, texts, column, pc.if_else(is_number, reason, None))
     rows = _distinct(rows)
     return CleanRows(rows, [*invalid, *repeated_keys(table, rows)])
-
-
-def _without_deleted_rows(table: Table, texts: pa.Table) -> tuple[pa.Table, list[InvalidRow]]:
-    """Drop the rows that only mark a deletion, and their flag. Also return the invalid flags."""
-    if IS_DELETED not in texts.column_names:
-        return texts, []
-    parse = _parser(table, Column(IS_DELETED, "boolean", ""), are_names_checked=False)
-    is_deleted, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
-    present = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
-    return present, list(_invalid_rows(table, texts, IS_DELETED, reasons))
 
 
 def _require_open_end(text: str | None) -> None:
@@ -249,14 +249,6 @@ def _keys_in(table: Table, rows: pa.Table) -> list[str]:
     return among((*table.keys[1:], AS_OF), rows.column_names)
 
 
-def _with_queue_types(rows: pa.Table) -> pa.Table:
-    types = rows[c.QTYPE]
-    for queue_type, columns in _SIGNS_OF_TYPE.items():
-        is_shown = reduce(pc.or_, (_has_value(rows[column]) for column in columns))
-        types = pc.coalesce(types, pc.if_else(is_shown, queue_type, None))
-    return rows.set_column(rows.column_names.index(c.QTYPE), c.QTYPE, types)
-
-
 def _row_faults(
     table: Table, texts: pa.Table, rows: pa.Table
 ) -> Iterator[tuple[str, pa.ChunkedArray, str]]:
@@ -267,10 +259,11 @@ def _row_faults(
         "is a namelist; supply a row for each of its clusters, with that name in `cluster`",
     )
     if table is QUEUES:
+        words = pc.utf8_trim(_cells(texts, c.QTYPE).fill_null(""), characters=PADDING)
+        is_null_word = pc.is_in(pc.utf8_upper(words), pa.array(["", *NULL_WORDS]))
         yield (
             c.QTYPE,
-            # An unknown word has been reported already.
-            pc.and_(rows[c.QTYPE].is_null(), _is_null_word(_cells(texts, c.QTYPE))),
+            pc.and_(rows[c.QTYPE].is_null(), is_null_word),  # An unknown word is reported already.
             "is missing, and the row does not show it; supply QLOCAL, QALIAS, QREMOTE or QMODEL",
         )
     if channel_type := CHANNEL_TYPES.get(table.name):
@@ -278,11 +271,6 @@ def _row_faults(
         parse = _parser(table, column, are_names_checked=False)
         _, reasons = _convert_cells(_cells(texts, c.CHLTYPE), parse, pa.string())
         yield c.CHLTYPE, reasons.is_valid(), f"is not {channel_type}, as this table's channels are"
-
-
-def _is_null_word(cells: pa.ChunkedArray) -> pa.ChunkedArray:
-    words = pc.utf8_upper(pc.utf8_trim(cells.fill_null(""), characters=PADDING))
-    return pc.is_in(words, pa.array(["", *NULL_WORDS]))
 
 
 def _distinct(rows: pa.Table) -> pa.Table:

@@ -1,6 +1,5 @@
 """Check that a snapshot's configuration tables have no key twice, before routes are calculated."""
 
-from collections.abc import Sequence
 from functools import reduce
 from typing import Final
 
@@ -26,7 +25,11 @@ def check_unique_keys(topology: TopologyFrames) -> None:
         for table in TOPOLOGY_DEFAULTS
         if not is_known_unique(getattr(topology, table), TABLES[table].keys)
     ]
-    suspects = _tables_with_repeated_hashes(topology, unchecked)
+    if not unchecked:
+        return
+    # Grouping many statuses by a hash takes a twentieth of the time that their keys take.
+    collisions = (_name_if_hash_repeats(topology, table) for table in unchecked)
+    suspects = [row["table"] for row in reduce(DataFrame.unionAll, collisions).collect()]
     if not suspects:
         return
     duplicates = reduce(
@@ -44,19 +47,6 @@ def check_unique_keys(topology: TopologyFrames) -> None:
         f"{'; '.join(examples)}{more}. Keep one row per key, or ingest the files into a new "
         "snapshot."
     )
-
-
-def _tables_with_repeated_hashes(topology: TopologyFrames, names: Sequence[str]) -> list[str]:
-    """Return the tables in which two keys have the same hash, and so may be duplicates.
-
-    Grouping many statuses by a hash takes a twentieth of the time that their keys take.
-    """
-    if not names:
-        return []
-    collisions = reduce(
-        DataFrame.unionAll, (_name_if_hash_repeats(topology, name) for name in names)
-    )
-    return [row["table"] for row in collisions.collect()]
 
 
 def _name_if_hash_repeats(topology: TopologyFrames, name: str) -> DataFrame:

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import xxhash
 
-from clwl_spark.mq.read.dumps import COLLECTED, Dump, find_dumps, is_failed_dump
+from clwl_spark.mq.read.dumps import COLLECTED, find_dumps, is_failed_dump
 from clwl_spark.mq.text.archives import ArchiveError
 from clwl_spark.mq.text.encoding import EncodingError
 from clwl_spark.mq.traffic.records import HEADING
@@ -93,11 +93,12 @@ def describe_file(path: Path, encoding: str | None) -> list[Document]:
 def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
     dumps = list(find_dumps(text))
     for part, dump in enumerate(dumps):
+        kind = Kind.FILTERED_DUMP if dump.is_filtered else Kind.DUMP
         yield Document(
             file,
             name,
             part,
-            _kind_of_dump(dump),
+            Kind.AUTHORITIES if dump.has_only_authorities else kind,
             # The comment marks after a dump belong to the header of the next one.
             digest=text_digest(dump.text.rstrip("* \r\n")),
             stamp=_latest([dump.generated])[0],
@@ -135,12 +136,6 @@ def _digest_of_commands(text: str) -> str:
     # The text of a dump starts within a comment line.
     mark = "\n*" if text.startswith("Script generated") else "\n"
     return text_digest(_REMARK.sub("", mark + text).strip())
-
-
-def _kind_of_dump(dump: Dump) -> Kind:
-    if dump.has_only_authorities:
-        return Kind.AUTHORITIES
-    return Kind.FILTERED_DUMP if dump.is_filtered else Kind.DUMP
 
 
 def _method_without_header(text: str) -> str:

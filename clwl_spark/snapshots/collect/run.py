@@ -15,7 +15,6 @@ import threading
 import time
 import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from collections.abc import Set as AbstractSet
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
@@ -45,26 +44,20 @@ _QUEUE: Final = re.compile(r"\bQUEUE\(([^()\s]+)\s*\)")
 _DYNAMIC: Final = re.compile(r"\bDEFTYPE\((?:TEMP|PERM|SHARE)DYN\s*\)")
 
 
-def dynamic_queues(lines: Iterable[str]) -> set[str]:
-    """Find the dynamic queues in the output of DISPLAY QUEUE, such as mqweb's own reply queues."""
-    return {name[1] for line in lines if _DYNAMIC.search(line) and (name := _QUEUE.search(line))}
-
-
-def state_digest(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> str:
-    """Hash a queue manager's configuration and status, ignoring counts and dynamic queues."""
-    return hash_texts(map(repr, _lasting_facts(rows, dynamic)))
-
-
 def hash_texts(parts: Iterable[str]) -> str:
     """Hash a set of strings, ignoring their order and duplicates."""
     return hashlib.sha256("\n".join(sorted(set(parts))).encode()).hexdigest()[:12]
 
 
-def _lasting_facts(rows: Sequence[SourcedRow], dynamic: AbstractSet[str]) -> Iterator[object]:
+def _lasting_facts(rows: Sequence[SourcedRow], queues: Iterable[str]) -> Iterator[object]:
     """Yield the values from a queue manager's DISPLAY rows that are hashed to detect a change.
 
-    Values that fluctuate, such as counts and dynamic queues, are left out.
+    Values that fluctuate are left out: counts, and dynamic queues such as mqweb's own reply queues.
+    `queues` is the output of DISPLAY QUEUE.
     """
+    dynamic = {
+        found[1] for line in queues if _DYNAMIC.search(line) and (found := _QUEUE.search(line))
+    }
     for row in rows:
         values = row.values
         name = str(values.get("queue") or values.get("profile") or values.get("object") or "")
@@ -102,15 +95,6 @@ def hidden_folder(out: Path) -> Iterator[Path]:
         yield folder
     finally:
         shutil.rmtree(folder, ignore_errors=True)
-
-
-def publish_folder(folder: Path, time: datetime, suffix: str) -> Path:
-    """Rename a finished folder to its time and a suffix, such as 20260914T060000Z-incomplete."""
-    while True:
-        path = folder.with_name(f"{time:%Y%m%dT%H%M%SZ}-{suffix}")
-        if not path.exists():
-            return folder.rename(path)
-        time += timedelta(seconds=1)  # Another collection has this second.
 
 
 def delete_expired(out: Path, now: datetime, keep: timedelta) -> int:
@@ -168,11 +152,7 @@ def save_records(path: Path, records: Sequence[Mapping[str, Any]]) -> None:
 
 def read_saved_rows(path: Path) -> list[SourcedRow]:
     states = parse_file(path.read_text(encoding="utf-8"), path.name).states
-    all_rows = []
-    for state in states:
-        rows, _rejects = assemble_rows([state])
-        all_rows += rows
-    return all_rows
+    return [row for state in states for row in assemble_rows([state])[0]]
 
 
 INCOMPLETE: Final = "incomplete"
@@ -263,7 +243,10 @@ def collect_replies(
             digest = INCOMPLETE
         else:
             digest = hash_texts(f"{result.qmgr} {result.digest}" for result in results)
-        return Replies(publish_folder(hidden, started, digest), started, digest, results)
+        named_at = started
+        while (folder := out / f"{named_at:%Y%m%dT%H%M%SZ}-{digest}").exists():
+            named_at += timedelta(seconds=1)  # Another collection has this second.
+        return Replies(hidden.rename(folder), started, digest, results)
 
 
 @dataclass(slots=True)
@@ -345,20 +328,18 @@ class _Visit:
         self._failures += 1
         has_retries_left = self._failures <= self._run.limits.retries
         if has_retries_left and any(error.is_temporary for error in errors):
-            self._schedule_retry(requested_delay=max(error.retry_after for error in errors))
+            doublings = min(self._failures - 1, _MAX_DOUBLINGS)
+            backoff = min(self._run.limits.backoff * 2**doublings, _LONGEST_BACKOFF)
+            # The random factor keeps the retries for one server's queue managers apart.
+            backoff *= random.uniform(1, 1.5)  # noqa: S311
+            requested_delay = max(error.retry_after for error in errors)
+            self.not_before = time.monotonic() + max(backoff, requested_delay)
+            if self.not_before > self._run.end:
+                self.result = self.give_up(self.out_of_time())
         elif self._todo[0] in client.REQUIRED or len(self._todo) == 1:
             self.result = self.give_up(self._last_error)
         else:
             self._skip(self._last_error)
-
-    def _schedule_retry(self, requested_delay: float) -> None:
-        doublings = min(self._failures - 1, _MAX_DOUBLINGS)
-        backoff = min(self._run.limits.backoff * 2**doublings, _LONGEST_BACKOFF)
-        # The random factor keeps the retries for one server's queue managers apart.
-        delay = max(backoff * random.uniform(1, 1.5), requested_delay)  # noqa: S311
-        self.not_before = time.monotonic() + delay
-        if self.not_before > self._run.end:
-            self.result = self.give_up(self.out_of_time())
 
     def out_of_time(self) -> str:
         if self._last_error:
@@ -426,7 +407,7 @@ class _Visit:
         queues = next(
             record["reply"] for record in self._records if record["command"] == client.QUEUES
         )
-        digest = state_digest(rows, dynamic_queues(client.output_lines(queues)))
+        digest = hash_texts(map(repr, _lasting_facts(rows, client.output_lines(queues))))
         self._records = []  # They are saved, and can be large.
         clusters = frozenset(
             str(row.values["cluster"])
