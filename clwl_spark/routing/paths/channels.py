@@ -246,10 +246,17 @@ def _cross_sender(
     check = can_start(network, Connection(link.qmgr, link.channel, link.dest))
     rows = network.channel_statuses(link.qmgr, link.channel)
     status = min((row[c.STATUS] or "" for row in rows), key=status_tier, default="INACTIVE")
+    snapshot = network.snapshot
+    sender_names = ("", snapshot.groups.get(link.qmgr), *snapshot.hosts(link.qmgr, link.xmitq))
     state = _ChannelState(
         is_cluster_channel=False,
         status="STOPPED" if (link.qmgr, link.channel) in network.stopped else status,
-        receiving=_receiver_statuses(network, link, receiving_members or [link.dest]),
+        receiving=[
+            row
+            for member in receiving_members or [link.dest]
+            for row in network.channel_statuses(member, link.channel)
+            if row[c.REMOTE_QMGR] in sender_names
+        ],
         check=check,
     )
     problems = list(_stoppages(network, link, state))
@@ -260,17 +267,6 @@ def _cross_sender(
     receiver = network.row(MESSAGE_CHANNELS, link.dest, c.CHANNEL, link.channel)
     crossing = _crossing(network, link, [sender, receiver], problems, length, is_queued=is_queued)
     return crossing._replace(check=check)
-
-
-def _receiver_statuses(network: Network, link: Link, receivers: Sequence[str]) -> list[Row]:
-    snapshot = network.snapshot
-    sender_names = ("", snapshot.groups.get(link.qmgr), *snapshot.hosts(link.qmgr, link.xmitq))
-    return [
-        status
-        for receiver in receivers
-        for status in network.channel_statuses(receiver, link.channel)
-        if status[c.REMOTE_QMGR] in sender_names
-    ]
 
 
 def _other_member_doubts(network: Network, link: Link, check: ChannelCheck) -> Iterator[Ending]:

@@ -69,8 +69,14 @@ class FlowChange:
     @property
     def is_new(self) -> bool:
         """Whether the put's target or queue manager did not exist before the change."""
+        put = self.put
+        unknown_names = (
+            (put.qmgr, FailedStep.OBJECT_NAME, put.object_name),
+            (put.qmgr, FailedStep.QMGR_NAME, put.object_qmgr),
+            (put.qmgr, "NOT_INGESTED", put.qmgr),
+        )
         return self.is_changed and all(
-            _is_unknown_name(self.put, ending) for ending in self.before.endings
+            (end.qmgr, end.cause, end.object) in unknown_names for end in self.before.endings
         )
 
     @cached_property
@@ -230,15 +236,6 @@ def _readable_share(endings: Endings) -> float:
     )
 
 
-def _is_unknown_name(put: Put, ending: Ending) -> bool:
-    """Return whether a put fails only because its target or its own queue manager is unknown."""
-    return ending.qmgr == put.qmgr and (ending.cause, ending.object) in (
-        (FailedStep.OBJECT_NAME, put.object_name),
-        (FailedStep.QMGR_NAME, put.object_qmgr),
-        ("NOT_INGESTED", put.qmgr),
-    )
-
-
 @dataclass(slots=True)
 class EndingImpact:
     """One ending, and the flows and messages that it affects."""
@@ -313,18 +310,14 @@ class FlowComparison:
             return Assessment(Verdict.HARM, _describe_worst_impact(self.new_harm))
         if self.unknowns:
             return Assessment(Verdict.UNKNOWN, _describe_worst_impact(self.unknowns))
+        unread = chain.from_iterable(change.newly_unread for change in self.changes)
+        text = f"no messages stop arriving{describe_unread(unread)}"
+        if count := len({impact.ending.root_cause for impact in self.old_problems}):
+            text += f"; {counted(count, 'earlier problem remains', 'earlier problems remain')}"
         # A simulated STOP CHANNEL adds one status, which says nothing about the other channels.
         # So the assumptions from before the change count too.
         flows = (flow for change in self.changes for flow in (change.before, change.after))
-        return Assessment(Verdict.OK, self._describe_harmless(), describe_assumptions(flows))
-
-    def _describe_harmless(self) -> str:
-        unread = chain.from_iterable(change.newly_unread for change in self.changes)
-        text = f"no messages stop arriving{describe_unread(unread)}"
-        count = len({impact.ending.root_cause for impact in self.old_problems})
-        if count:
-            text += f"; {counted(count, 'earlier problem remains', 'earlier problems remain')}"
-        return f"{text}."
+        return Assessment(Verdict.OK, f"{text}.", describe_assumptions(flows))
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
         """Count the messages delivered, refused and so on, as (before, after) the change."""

@@ -71,27 +71,20 @@ def _unjoined_host_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             continue
         host = route[c.DEST_QMGR]
         problem = find_isolation(network, host, route[c.CLUSTER])
-        if problem and not problem.may_have_joined and not _sender_knows_host(network, hop, host):
+        if not problem or problem.may_have_joined:
+            continue
+        runs = any(
+            row[c.DEST_QMGR] == host and row[c.STATUS] == "RUNNING" for row in hop.candidates
+        )
+        if not runs and not cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]):
             text = f"{host} may never have reached a full repository: {problem.evidence}"
             capture = capture_advice("CLUSQMGR", hop.place.qmgr)
             yield unknown_ending(host, "REPOSITORIES", host, text, capture)
 
 
-def _sender_knows_host(network: Network, hop: Hop, host: str) -> bool:
-    if any(row[c.DEST_QMGR] == host and row[c.STATUS] == "RUNNING" for row in hop.candidates):
-        return True
-    return bool(cached_rows(network, hop.place.qmgr, CLUSTER_CHANNELS, c.QMGR, [host]))
-
-
 def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
     qmgr = hop.place.qmgr
-    topic = topic_string(hop.plan)
-    if topic is None:
-        keyword = "QCLUSTER"
-        records = _deleted_queues_to_learn(network, hop)
-    else:
-        keyword = "TCLUSTER"
-        records = _deleted_topics_to_learn(network, qmgr, topic)
+    records = _deleted_objects_to_learn(network, hop)
     if not records:
         return
 
@@ -104,6 +97,7 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
                 f"full repository {record.holder} still lists {record.name} on {record.host}, "
                 "which does not define it"
             )
+            keyword = "QCLUSTER" if record.kind == "queue" else "TCLUSTER"
             display = commands.display(keyword, "*", "ALL")
             capture = (
                 f"ingest a new {display} from {record.holder}, and a new dump of {record.host}"
@@ -112,34 +106,26 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             return
 
 
-def _deleted_queues_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
+def _deleted_objects_to_learn(network: Network, hop: Hop) -> list[StaleRecord]:
+    """Return a put's deleted queues or topics about which the sender's DISPLAY shows nothing."""
     qmgr = hop.place.qmgr
-    is_queue = hop.plan[c.KIND] == PlanKind.QUEUE
-    name = hop.plan[c.RESOLVED_OBJECT] if is_queue else hop.plan[c.RESOLVED_QMGR]
-    records = [record for record in deleted_objects(network, "queue") if record.name == name]
-    if not records or all(route[c.IS_LOCAL] for route in hop.routes):
-        return []
-    cached = cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
-    return _not_ruled_out(records, qmgr, cached, c.QUEUE)
-
-
-def _deleted_topics_to_learn(network: Network, qmgr: str, topic: str) -> list[StaleRecord]:
-    records = [record for record in deleted_objects(network, "topic") if record.covers(topic)]
-    if not records:
-        return []
-    cached = cached_rows(network, qmgr, TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr))
-    return _not_ruled_out(records, qmgr, cached, c.TOPIC)
-
-
-def _not_ruled_out(
-    records: list[StaleRecord], qmgr: str, cached: list[Row], name_column: str
-) -> list[StaleRecord]:
-    """Return the records about which the sender's own DISPLAY (`cached`) shows nothing."""
+    topic = topic_string(hop.plan)
+    if topic is None:
+        is_queue = hop.plan[c.KIND] == PlanKind.QUEUE
+        name = hop.plan[c.RESOLVED_OBJECT] if is_queue else hop.plan[c.RESOLVED_QMGR]
+        records = [record for record in deleted_objects(network, "queue") if record.name == name]
+        if not records or all(route[c.IS_LOCAL] for route in hop.routes):
+            return []
+        cached = cached_rows(network, qmgr, QUEUES, c.QUEUE, [name])
+    else:
+        records = [record for record in deleted_objects(network, "topic") if record.covers(topic)]
+        if not records:
+            return []
+        cached = cached_rows(network, qmgr, TOPICS, c.CLUSTER, network.snapshot.clusters(qmgr))
     # The sender's own instances do not record whether their DISPLAY had a filter.
-    is_complete = any(row[c.QMGR] != qmgr and not filter_mark(row) for row in cached)
-    if is_complete:
+    if any(row[c.QMGR] != qmgr and not filter_mark(row) for row in cached):
         return []
-    displayed = {(row[c.QMGR], row[name_column]) for row in cached}
+    displayed = {(row[c.QMGR], row[records[0].kind]) for row in cached}
     return [record for record in records if (record.host, record.name) not in displayed]
 
 

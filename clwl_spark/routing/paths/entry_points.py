@@ -57,7 +57,7 @@ def entry_points(
     for qmgr in senders:
         for cluster in network.snapshot.clusters(qmgr):
             members[cluster].add(qmgr)
-    names = _openable_near(network, *near) if near else openable_names(network)
+    names = _openable(network, _queues_near(network, *near)) if near else openable_names(network)
 
     # There can be millions of puts, and tuples sort much faster than `Put`s.
     puts = set()
@@ -81,19 +81,14 @@ def openable_names(network: Network) -> set[OpenableName]:
     return _openable(network, every_row)
 
 
-def _openable_near(
-    network: Network, names: Collection[str], senders: Collection[str]
-) -> set[OpenableName]:
+def _queues_near(network: Network, names: Collection[str], senders: Collection[str]) -> Condition:
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, senders)
     clusters = {receiver[c.CLUSTER] for receiver in receivers} - {""}
-    return _openable(
-        network,
-        lambda col: (
-            is_in(col(c.QUEUE), names)
-            | is_in(col(c.QMGR), senders)
-            | is_in(col(c.OBSERVER), senders)
-            | is_in(col(c.CLUSTER), clusters)
-        ),
+    return lambda col: (
+        is_in(col(c.QUEUE), names)
+        | is_in(col(c.QMGR), senders)
+        | is_in(col(c.OBSERVER), senders)
+        | is_in(col(c.CLUSTER), clusters)
     )
 
 

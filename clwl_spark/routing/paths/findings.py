@@ -12,6 +12,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import sum_by
 
 MAX_LISTED: Final = 20
 """Evidence and flows that a finding's JSON lists. Its counts cover all of them."""
@@ -507,9 +508,7 @@ def _merge_group(group: _Group) -> Finding:
                 f" It also diverts {affected - lost:,} of the recorded messages to other instances."
             )
     # Findings of different kinds may see the same undelivered messages.
-    held: Counter[str] = Counter()
-    for finding in group:
-        held[finding.kind] += finding.held
+    held = sum_by((finding.kind, finding.held) for finding in group)
     lasting_fixes = dict.fromkeys(
         finding.lasting for finding in group if finding.lasting not in cause.fix
     )

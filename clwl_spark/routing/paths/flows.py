@@ -3,9 +3,8 @@
 Source: SEMANTICS 11.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain
 from math import isfinite
 
 from clwl_spark.mq.vocabulary import Disposition, Persistence, Via
@@ -179,32 +178,31 @@ def build_flow(
 
     hop_numbers, expected = walk_hops(put, onward, max_hops)
     reached = pick(flow_hops, hop_numbers)
-    shares = chain(
-        _first_put_refusals(network, put, flow_hops[put]),
-        _endings_on_routes(reached, expected.visits, waits=waits),
-        (
-            (_loop_ending(list(reached), loop), loop.share)
-            for loop in expected.loops
-            if loop.is_closed
-        ),
-    )
-    endings = _total_endings(network, put, shares)
+    # An application gets a reason code, while a channel dead-letters the message or blocks.
+    shares = _refusals(flow_hops[put])
+    if shares and put.via == Via.CLUSTER:
+        fallback = channel_fallback(network, put.qmgr, "", put.length)
+        shares = [(fallback.applied_to(refusal), share) for refusal, share in shares]
+    shares += _endings_on_routes(reached, expected.visits, waits=waits)
+    for loop in expected.loops:
+        if loop.is_closed:
+            shares.append((_loop_ending(list(reached), loop), loop.share))
+
+    totals = sum_shares(shares)
+    if put.persistence == Persistence.NO:
+        totals = sum_shares(
+            (as_nonpersistent(network, end), share) for end, share in totals.items()
+        )
+    endings = {
+        ending: round(share, SHARE_DECIMALS) for ending, share in totals.items() if share > 0
+    }
+    # Only a publication without subscribers has no ending at all.
+    endings = endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
 
     eventual: Endings = endings
     if any(ending.disposition == Disposition.WAITING for ending in endings):
         eventual = build_flow(put, flow_hops, network, max_hops, waits=False).endings
     return Flow(put, list(reached.values()), expected.visits, endings, eventual)
-
-
-def _first_put_refusals(
-    network: Network, put: Put, flow_hop: FlowHop
-) -> list[tuple[Ending, float]]:
-    # An application gets a reason code, while a channel dead-letters the message or blocks.
-    refusals = _refusals(flow_hop)
-    if not refusals or put.via != Via.CLUSTER:
-        return refusals
-    fallback = channel_fallback(network, put.qmgr, "", put.length)
-    return [(fallback.applied_to(refusal), share) for refusal, share in refusals]
 
 
 def _endings_on_routes(
@@ -220,19 +218,6 @@ def _endings_on_routes(
                 continue
             for ending, share in _transfer_endings(transfer, reached):
                 yield ending, transfer_share * share
-
-
-def _total_endings(network: Network, put: Put, shares: Iterable[tuple[Ending, float]]) -> Endings:
-    totals = sum_shares(shares)
-    if put.persistence == Persistence.NO:
-        totals = sum_shares(
-            (as_nonpersistent(network, end), share) for end, share in totals.items()
-        )
-    endings = {
-        ending: round(share, SHARE_DECIMALS) for ending, share in totals.items() if share > 0
-    }
-    # Only a publication without subscribers has no ending at all.
-    return endings or {Ending(Disposition.NO_SUBSCRIBER, put.qmgr): 1.0}
 
 
 def _refusals(flow_hop: FlowHop) -> list[tuple[Ending, float]]:

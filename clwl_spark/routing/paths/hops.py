@@ -53,7 +53,14 @@ def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch
     if route[c.IS_LOCAL] or is_for_subscribers:
         return Branch(share, route, end=end)
     if dest in network.defined:
-        return Branch(share, route, to=_next_put(put, plan, dest))
+        topic = topic_string(plan)
+        if topic is not None:
+            return Branch(share, route, to=put.published(dest, topic))
+        object_qmgr = header_qmgr(
+            plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
+        )
+        forwarded = put.forwarded(dest, plan[c.RESOLVED_OBJECT], object_qmgr, Via.CLUSTER.value)
+        return Branch(share, route, to=forwarded)
 
     # The destination's definitions are missing, so the path cannot be followed any further.
     if plan[c.KIND] == PlanKind.QMGR:
@@ -61,16 +68,6 @@ def _cluster_branch(put: Put, plan: Row, route: Row, network: Network) -> Branch
             End.LEAVES, put.qmgr, end.object_name, plan[c.RESOLVED_QMGR], xmitq=route[c.XMITQ]
         )
     return Branch(share, route, end=end)
-
-
-def _next_put(put: Put, plan: Row, dest: str) -> Put:
-    topic = topic_string(plan)
-    if topic is not None:
-        return put.published(dest, topic)
-    object_qmgr = header_qmgr(
-        plan[c.KIND], plan[c.RESOLVED_QMGR], dest, put.bind, plan[c.BIND_DEFAULT]
-    )
-    return put.forwarded(dest, plan[c.RESOLVED_OBJECT], object_qmgr, Via.CLUSTER.value)
 
 
 def _dead_end(put: Put, reason: int) -> RouteEnd:

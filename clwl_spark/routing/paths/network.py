@@ -15,9 +15,10 @@ from clwl_spark.routing.paths.model import StatusOverrides
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.channel_links import channel_links
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS, SHOWS_IT
+from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.snapshot import Condition, Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames, check_qmgr, read_topology
+from clwl_spark.snapshots.views import TopologyFrames, check_qmgr, read_topology
 from clwl_spark.tables import (
     CAPTURES,
     CHANNEL_STATUS,
@@ -108,15 +109,11 @@ class Network:
     @cached_property
     def defined(self) -> frozenset[str]:
         """The queue managers that the snapshot describes, not only in others' cluster caches."""
-
-        def is_own(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-            return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
-
         tables = (QUEUE_MANAGERS.name, CLUSTER_CHANNELS.name, QUEUES.name)
 
         def find() -> frozenset[str]:
-            names_by_table = [self.snapshot.names(table, c.QMGR, is_own) for table in tables]
-            return frozenset().union(*names_by_table)
+            names = [self.snapshot.names(table, c.QMGR, is_owners_view) for table in tables]
+            return frozenset().union(*names)
 
         # Edited copies of a snapshot share the result, unless they edit one of these tables.
         return self.snapshot.last_to_edit(*tables).memo.get("defined", find)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
+from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
 from clwl_spark.routing.planning.facts import add_sender_attributes, transmission_queues
@@ -273,11 +273,23 @@ candidate_order: Final = itemgetter(*CANDIDATE_ORDER)
 def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
-    # The copies of a publication divide its messages among themselves.
     return [
-        _route_json(candidate, queues, float(share / len(copies)))
+        {
+            c.DEST_QMGR: row[c.DEST_QMGR],
+            c.DEST_OBJECT: row[c.DEST_OBJECT],
+            c.CHANNEL: row[c.CHANNEL],
+            c.CLUSTER: row[c.CHANNEL_CLUSTER],
+            c.XMITQ: (
+                None if row[c.IS_LOCAL] else current_xmitq(row[c.CHANNEL], row[c.DEST_QMGR], queues)
+            ),
+            c.IS_LOCAL: row[c.IS_LOCAL],
+            c.CLWLWGHT: row[c.CLWLWGHT],
+            # The copies of a publication divide its messages among themselves.
+            EXPECTED_SHARE: float(share / len(copies)),
+            c.PUT_REASON: row[c.PUT_REASON],
+        }
         for survivors in copies.values()
-        for candidate, share in survivors
+        for row, share in survivors
     ]
 
 
@@ -301,18 +313,3 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
 def _cached_shares(routes: tuple[tuple[str, str, bool, int], ...], mruc: int) -> list[Fraction]:
     # Each route is the fields of a `Route`. Senders often share routes, hence the cache.
     return list(long_run_shares([Route(*fields) for fields in routes], mruc))
-
-
-def _route_json(row: Row, queues: TransmissionQueues, share: float) -> Row:
-    is_local = row[c.IS_LOCAL]
-    return {
-        c.DEST_QMGR: row[c.DEST_QMGR],
-        c.DEST_OBJECT: row[c.DEST_OBJECT],
-        c.CHANNEL: row[c.CHANNEL],
-        c.CLUSTER: row[c.CHANNEL_CLUSTER],
-        c.XMITQ: None if is_local else current_xmitq(row[c.CHANNEL], row[c.DEST_QMGR], queues),
-        c.IS_LOCAL: is_local,
-        c.CLWLWGHT: row[c.CLWLWGHT],
-        EXPECTED_SHARE: share,
-        c.PUT_REASON: row[c.PUT_REASON],
-    }

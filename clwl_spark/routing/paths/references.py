@@ -9,6 +9,7 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.routing.paths.network import Network, cached_per_network
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, DEFINITIONS
 from clwl_spark.tables import columns as c
@@ -52,7 +53,7 @@ def _is_in_snapshot(network: Network, qmgr: str, kind: str, name: str) -> bool:
         return bool(network.queue(qmgr, name))
     if kind == "cluster":
         return name in network.snapshot.clusters(qmgr)
-    return (qmgr, name) in _defined(network, kind)
+    return (qmgr, name) in _defined(network.snapshot, kind)
 
 
 def lists_all(network: Network, qmgr: str, kind: str) -> bool:
@@ -65,7 +66,10 @@ def lists_all(network: Network, qmgr: str, kind: str) -> bool:
         return has_all_chlauth_rules(network, qmgr)
     if network.captured(qmgr, kind.upper()):
         return True
-    return network.is_scripted(qmgr) and _is_kind_stored(network, kind)
+    # A stored snapshot may lack a whole kind of object, if ingest did not keep it.
+    original = network.snapshot.unedited
+    is_read_from_files = isinstance(original.source, MemoryTables)
+    return network.is_scripted(qmgr) and (is_read_from_files or bool(_defined(original, kind)))
 
 
 def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
@@ -73,21 +77,12 @@ def has_all_chlauth_rules(network: Network, qmgr: str) -> bool:
     return bool(is_dumped or network.captured(qmgr, "SCRIPT") or network.captured(qmgr, "CHLAUTH"))
 
 
-def _is_kind_stored(network: Network, kind: str) -> bool:
-    """Return whether ingest kept this kind of object. A stored snapshot may lack a kind."""
-    original = network.snapshot.unedited
-    is_read_from_files = isinstance(original.source, MemoryTables)
-    return is_read_from_files or bool(_defined(Network(original), kind))
-
-
-def _defined(network: Network, kind: str) -> set[tuple[str, str]]:
+def _defined(snapshot: Snapshot, kind: str) -> set[tuple[str, str]]:
     def read() -> set[tuple[str, str]]:
         columns = (c.QMGR, c.OBJECT)
-        return set(
-            network.snapshot.distinct(DEFINITIONS.name, columns, lambda col: col(c.KIND) == kind)
-        )
+        return set(snapshot.distinct(DEFINITIONS.name, columns, lambda col: col(c.KIND) == kind))
 
-    return network.snapshot.memo.get(("objects", kind), read)
+    return snapshot.memo.get(("objects", kind), read)
 
 
 def _is_automatic(network: Network, qmgr: str, channel: str) -> bool | None:

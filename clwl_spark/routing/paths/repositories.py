@@ -82,7 +82,17 @@ def repository_problem(
     manual_senders = {row[c.CHANNEL] for row in in_cluster(senders)}
     other_senders = {row[c.CHANNEL] for row in senders} - manual_senders
 
-    statuses = _statuses_to_repositories(snapshot, qmgr, repository_channels, other_senders)
+    # A channel that has never connected also counts. A status has no cluster, so only the names of
+    # the manual CLUSSDRs of other clusters can rule such a channel out.
+    statuses = [
+        status
+        for status in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
+        if status[c.CHLTYPE] == ChannelType.CLUSSDR
+        and (
+            status[c.CHANNEL] in repository_channels
+            or (_is_temporary(status) and status[c.CHANNEL] not in other_senders)
+        )
+    ]
     if overrides:
         statuses = _with_overrides(statuses, qmgr, repositories, overrides)
     if statuses:
@@ -94,25 +104,6 @@ def repository_problem(
     if cached or manual_senders & repository_channels or is_known_to_repository:
         return None
     return _problem_from_definitions(snapshot, qmgr, manual_senders, repository_channels)
-
-
-def _statuses_to_repositories(
-    snapshot: Snapshot, qmgr: str, repository_channels: set[str], other_senders: set[str]
-) -> list[Row]:
-    """Return the statuses of a member's CLUSSDRs to the full repositories of one cluster.
-
-    A channel that has never connected also counts. A status has no cluster, so only the names of
-    the manual CLUSSDRs of other clusters (`other_senders`) can rule such a channel out.
-    """
-    return [
-        status
-        for status in snapshot.lookup(CHANNEL_STATUS, c.QMGR, [qmgr])
-        if status[c.CHLTYPE] == ChannelType.CLUSSDR
-        and (
-            status[c.CHANNEL] in repository_channels
-            or (_is_temporary(status) and status[c.CHANNEL] not in other_senders)
-        )
-    ]
 
 
 def _with_overrides(

@@ -43,7 +43,10 @@ class ExcludedSubscription:
 def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscription]:
     """Return the subscriptions in a publication's clusters that PUBSCOPE or SUBSCOPE excludes."""
     network = paths.network
-    if not flow.is_publication or not _uses_qmgr_scope(network):
+    scopes = ((TOPICS, c.PUB_SCOPE), (TOPICS, c.SUB_SCOPE), (SUBSCRIPTIONS, c.SUB_SCOPE))
+    if not flow.is_publication or not any(
+        network.snapshot.lookup(table, column, [Reach.QMGR.value]) for table, column in scopes
+    ):
         return []
     served = subscriptions(flow)
     origins = dict.fromkeys(
@@ -61,13 +64,6 @@ def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscriptio
             if exclusion := _find_exclusion(network, origin, subscription):
                 excluded.setdefault(subscription, exclusion)
     return list(excluded.values())
-
-
-def _uses_qmgr_scope(network: Network) -> bool:
-    scopes = ((TOPICS, c.PUB_SCOPE), (TOPICS, c.SUB_SCOPE), (SUBSCRIPTIONS, c.SUB_SCOPE))
-    return any(
-        network.snapshot.lookup(table, column, [Reach.QMGR.value]) for table, column in scopes
-    )
 
 
 def _remote_matches(paths: Paths, origin: Arrival, qmgrs: set[str]) -> list[Subscription]:

@@ -112,12 +112,7 @@ def _model_rejection(
         is_managed = destination_class == "MANAGED"
     if not is_managed:
         return None
-    model = _durable_model_queue(network, replace(arrival, topic=subscription.topicstr))
-    return queue_rejection(network, arrival.qmgr, model, length)
-
-
-def _durable_model_queue(network: Network, arrival: Arrival) -> str:
-    for topic in topics_above(network, arrival):
+    for topic in topics_above(network, replace(arrival, topic=subscription.topicstr)):
         if model := network.attribute(topic[c.QMGR], "topic", topic[c.TOPIC], "MDURMDL"):
-            return model
-    return "SYSTEM.DURABLE.MODEL.QUEUE"
+            return queue_rejection(network, arrival.qmgr, model, length)
+    return queue_rejection(network, arrival.qmgr, "SYSTEM.DURABLE.MODEL.QUEUE", length)

@@ -115,20 +115,15 @@ def topic_instances(hosts: DataFrame) -> DataFrame:
         .withColumn(c.REASON, F.lit(0))
         .withColumn(c.FIRST_OPEN, F.lit(False))
     )
-    return _as_instances(frame, PlanKind.TOPIC, F.lit(False), c.TOPIC, F.col(c.CHOICE))
+    return _as_instances(frame, PlanKind.TOPIC, F.lit(False), c.TOPIC)
 
 
 def _as_instances(
-    rows: DataFrame,
-    kind: PlanKind,
-    uses_local: Column,
-    dest_object: str,
-    choice: Column | None = None,
+    rows: DataFrame, kind: PlanKind, uses_local: Column, dest_object: str
 ) -> DataFrame:
-    choice = F.lit(0) if choice is None else choice
     return rows.select(
         c.PLAN_ID,
-        choice.alias(c.CHOICE),
+        c.CHOICE if kind is PlanKind.TOPIC else F.lit(0).alias(c.CHOICE),
         F.lit(kind.value).alias(c.KIND),
         *VIEW_KEY,
         F.col(c.QMGR).alias(c.DEST_QMGR),

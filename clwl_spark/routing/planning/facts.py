@@ -24,6 +24,7 @@ from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
+from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
@@ -147,9 +148,7 @@ DOCUMENTS: Final = pa.schema([(c.QMGR, pa.string()), (FACTS, pa.string())])
 _CHANNEL: Final = pa.schema([(name, pa.string()) for name in (c.QMGR, c.REMOTE_QMGR, c.CHANNEL)])
 _SENDER: Final = [c.SNAPSHOT_ID, c.QMGR]
 _ATTRIBUTES: Final = (c.CLWLMRUC, c.DEFCLXQ)
-_IS_OWNERS_VIEW: Final = (pc.field(c.OBSERVER) == DEFAULT_OBSERVER) | (
-    pc.field(c.OBSERVER) == pc.field(c.QMGR)
-)
+_IS_OWNERS_VIEW: Final = is_owners_view(pc.field)
 _Table: TypeAlias = ds.Dataset | DataFrame
 Rows = list[dict[str, Any]]
 Columns = dict[str, NDArray[np.object_]]
@@ -312,9 +311,7 @@ def _qmgr_rows(senders: pa.Table, table: _Table) -> dict[tuple[str, str], dict[s
     """Return each sender's QMGR attributes, preferring its own DISPLAY to its definition (S2)."""
     columns = [*_SENDER, c.OBSERVER, *_ATTRIBUTES]
     if isinstance(table, DataFrame):
-        table = _collect_dataset(
-            table.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, F.col(c.QMGR))), columns
-        )
+        table = _collect_dataset(table.where(is_owners_view(F.col)), columns)
     rows = _semi_join(table.filter(_IS_OWNERS_VIEW), senders).to_table(columns).to_pylist()
     # A queue manager's own view is sorted last, so that it wins in the dictionary.
     rows.sort(key=lambda row: row[c.OBSERVER] != DEFAULT_OBSERVER)
@@ -395,9 +392,8 @@ def _read_own_queues(
     qmgrs = pc.unique(senders[c.QMGR]).to_pylist()
 
     def is_wanted(col: Callable[[str], Any]) -> Any:  # noqa: ANN401  (Spark's column or Arrow's)
-        is_owners_view = (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
         is_of_senders = col(c.SNAPSHOT_ID).isin(snapshots) & col(c.QMGR).isin(qmgrs)
-        return is_of_senders & is_owners_view & matches(col)
+        return is_of_senders & is_owners_view(col) & matches(col)
 
     columns = [*_SENDER, c.OBSERVER, c.QUEUE, *more]
     queues = _dataset_if_at_hand(queues)

@@ -90,8 +90,20 @@ class LookupResult:
 
 def _look_up_queues(requests: DataFrame, context: LookupContext) -> LookupResult:
     materialize = context.materialize
-    queues = materialize(_resolve_queue_requests(requests, context))
-    instances = materialize(_list_instances(queues, context))
+    senders = context.senders
+    topology = context.topology
+    names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
+    resolved = resolve_names(names, senders, topology, materialize, context.dynamic_prefixes)
+    queues = materialize(requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR]))
+
+    def of_kind(kind: PlanKind) -> DataFrame:
+        return queues.where(F.col(c.KIND) == kind.value).drop(c.KIND)
+
+    instances = queue_instances(of_kind(PlanKind.QUEUE), senders, topology)
+    # Skip the queries for queue managers if it is known that no put needs them.
+    if may_have_row(queues, pc.field(c.KIND) == PlanKind.QMGR.value):
+        instances = instances.unionByName(qmgr_instances(of_kind(PlanKind.QMGR), senders, topology))
+    instances = materialize(instances)
 
     # Only the hosts' channels are needed. A thousand senders can see a million channels in all.
     hosts = instances.select(*VIEW_KEY, F.col(c.DEST_QMGR).alias(c.QMGR)).distinct()
@@ -137,18 +149,6 @@ def _with_topic_aliases(
     return replace(both, resolved=context.materialize(both.resolved))
 
 
-def _list_instances(queues: DataFrame, context: LookupContext) -> DataFrame:
-    def of_kind(kind: PlanKind) -> DataFrame:
-        return queues.where(F.col(c.KIND) == kind.value).drop(c.KIND)
-
-    instances = queue_instances(of_kind(PlanKind.QUEUE), context.senders, context.topology)
-    # Skip the queries for queue managers if it is known that no put needs them.
-    if not may_have_row(queues, pc.field(c.KIND) == PlanKind.QMGR.value):
-        return instances
-    qmgrs = qmgr_instances(of_kind(PlanKind.QMGR), context.senders, context.topology)
-    return instances.unionByName(qmgrs)
-
-
 def _look_up_topics(requests: DataFrame, context: LookupContext) -> LookupResult:
     topology = context.topology
     materialize = context.materialize
@@ -180,14 +180,6 @@ def _first_open_plans(instances: DataFrame, channels: DataFrame) -> DataFrame:
     hosts = channels.where(F.col(c.FIRST_OPEN)).select(*VIEW_KEY, F.col(c.QMGR).alias(c.DEST_QMGR))
     by_host = instances.join(hosts.distinct(), [*VIEW_KEY, c.DEST_QMGR], "left_semi")
     return instances.where(F.col(c.FIRST_OPEN)).select(c.PLAN_ID).union(by_host.select(c.PLAN_ID))
-
-
-def _resolve_queue_requests(requests: DataFrame, context: LookupContext) -> DataFrame:
-    names = requests.select(*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR).distinct()
-    resolved = resolve_names(
-        names, context.senders, context.topology, context.materialize, context.dynamic_prefixes
-    )
-    return requests.join(resolved, [*VIEW_KEY, c.OBJECT_NAME, c.OBJECT_QMGR])
 
 
 LOOKUPS: Final[Mapping[ObjectType, Callable[[DataFrame, LookupContext], LookupResult]]] = {

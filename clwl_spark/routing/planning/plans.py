@@ -199,7 +199,15 @@ class Planner:
         )
 
     def _look_up(self, requests: DataFrame, object_types: Collection[str]) -> DraftPlans:
-        context = self._context_for(requests)
+        keys = select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
+        senders = with_first_opens(describe_viewers(keys, self.topology), self.topology, keys)
+        context = LookupContext(
+            senders=drop_unused_first_opens(self.materialize(senders)),
+            topology=self.topology,
+            is_onward=self.rule_set.is_onward,
+            materialize=self.materialize,
+            dynamic_prefixes=self.rule_set.semantics.dynamic_prefixes,
+        )
         puts = requests.withColumnRenamed(c.QMGR, VIEWER)
         present_types = [object_type for object_type in LOOKUPS if object_type in object_types]
 
@@ -219,19 +227,6 @@ class Planner:
             marked = fail_on_disabled_xmitqs(candidates, requests, context.senders, self.topology)
             candidates = self.materialize(marked)
         return DraftPlans(plans, candidates, context.senders, self.topology)
-
-    def _context_for(self, requests: DataFrame) -> LookupContext:
-        semantics = self.rule_set.semantics
-        keys = select_distinct(requests, [c.SNAPSHOT_ID, c.QMGR], VIEW_KEY)
-        senders = describe_viewers(keys, self.topology)
-        senders = with_first_opens(senders, self.topology, keys)
-        return LookupContext(
-            senders=drop_unused_first_opens(self.materialize(senders)),
-            topology=self.topology,
-            is_onward=self.rule_set.is_onward,
-            materialize=self.materialize,
-            dynamic_prefixes=semantics.dynamic_prefixes,
-        )
 
 
 def _with_reasons(resolved: DataFrame, candidates: DataFrame, algorithm: Algorithm) -> DataFrame:

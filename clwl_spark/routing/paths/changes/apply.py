@@ -119,10 +119,10 @@ def apply_operations(
     Also return (queue manager, channel) of the channels whose earlier connection has ended.
     """
     texts = build_change_texts(operations, outline_of(snapshot, operations), skips_unknown=True)
-    if texts.of_qmgr:
-        reading = parse_file("".join(texts.of_qmgr.values()), "what-if")
+    if text := "".join(texts.of_qmgr.values()):
+        reading = parse_file(text, "what-if")
         snapshot, _ = _merge_readings(snapshot, [reading], _scope_of_texts(texts))
-    changed = apply_status_changes(snapshot, texts.operations).ending(texts.down)
+    changed = apply_status_changes(snapshot, texts.operations).ending(frozenset(texts.down))
     stopped = {
         (change.qmgr, change.channel) for change in texts.operations if change.status != "RUNNING"
     }
@@ -132,12 +132,13 @@ def apply_operations(
 def _scope_of_texts(texts: ChangeTexts) -> dict[str, Condition]:
     """Return, by table, a filter for the rows that ingesting some stops and starts can alter."""
     scope = {}
-    if texts.defining:
-        scope = {table: _owned_by(table, texts.defining) for table in CONTENT}
+    if texts.lines:
+        scope = {table: _owned_by(table, texts.lines) for table in CONTENT}
     # Stopping a channel has a text for every sender; these need only that channel's status.
+    channels = {channel for shown in texts.shown.values() for channel, _, _ in shown}
     scope[_STATUS] = lambda col: (
-        is_in(col(c.QMGR), texts.defining)
-        | (is_in(col(c.QMGR), texts.of_qmgr) & is_in(col(c.CHANNEL), texts.channels))
+        is_in(col(c.QMGR), texts.lines)
+        | (is_in(col(c.QMGR), texts.shown) & is_in(col(c.CHANNEL), channels))
     )
     return scope
 
@@ -251,8 +252,7 @@ def _apply_to_each_qmgr(
         result = apply_qmgr_files(qmgr, own_states, rows_by_owner[qmgr], neighbours, merging=False)
         rejects += result.rejects
         for key, row in result.rows.items():
-            table = key[0]
-            by_table[table][key] = row
+            by_table[key.table][key] = row
     return by_table, rejects
 
 
@@ -260,13 +260,12 @@ def _needs_repositories(
     snapshot: Snapshot, before: Mapping[Any, Row], after: Mapping[Any, Row]
 ) -> bool:
     """Return whether a redefined CLUSRCVR loses its SUSPEND value, which a DISPLAY may supply."""
-    for key, row in after.items():
-        if is_displayed(row) or row.get(c.SUSPENDED) is not None:
-            continue
-        is_redefined = key not in before or before[key][c.SUSPENDED] is not None
-        if is_redefined:
-            return snapshot.names(CLUSTER_CHANNELS.name, c.OBSERVER) != {DEFAULT_OBSERVER}
-    return False
+    is_redefined = any(
+        key not in before or before[key][c.SUSPENDED] is not None
+        for key, row in after.items()
+        if not is_displayed(row) and row.get(c.SUSPENDED) is None
+    )
+    return is_redefined and snapshot.names(CLUSTER_CHANNELS.name, c.OBSERVER) != {DEFAULT_OBSERVER}
 
 
 def _owned_by(table: str, qmgrs: Collection[str]) -> Condition:

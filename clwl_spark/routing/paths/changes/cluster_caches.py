@@ -21,6 +21,7 @@ from clwl_spark.routing.paths.network import Network, one_of
 from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.comparison import effective_values
 from clwl_spark.snapshots.default_view import SHOWS_IT
+from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import CLUSTER_CHANNELS, TABLES
@@ -92,7 +93,7 @@ def _with_owners_rows_updated(
 ) -> Snapshot:
 
     def is_owners_row(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QMGR), owners) & ~_is_view(col)
+        return is_in(col(c.QMGR), owners) & is_owners_view(col)
 
     comparison = effective_values(table)
     by_key = {_object_key(table, change.versions[0]): change for change in changes}
@@ -209,7 +210,15 @@ def _new_view_rows(
         if qmgr in _observers(with_caches, table):
             observers_by_cluster[cluster].append(qmgr)
     name_column = _ASKED_FOR[table]
-    asked = _names_asked_for(with_caches, table, new)
+    asked = set()  # (observer, name) for each of these names that a cluster cache holds.
+    if name_column:
+        names = {definition[name_column] for definition in new.values()}
+        columns = (c.OBSERVER, name_column)
+        asked = set(
+            with_caches.distinct(
+                table, columns, lambda col: _is_view(col) & is_in(col(name_column), names)
+            )
+        )
 
     for key, definition in new.items():
         owner = definition[c.QMGR]
@@ -221,22 +230,6 @@ def _new_view_rows(
             is_unknown_to_it = is_new or (observer, cluster) in joined
             if observer != owner and (is_full_repository or is_interested) and is_unknown_to_it:
                 yield definition | {c.OBSERVER: observer}
-
-
-def _names_asked_for(
-    snapshot: Snapshot, table: str, definitions: _Definitions
-) -> set[tuple[str, str]]:
-    """Return (observer, name) for each name of these definitions that a cluster cache holds."""
-    name_column = _ASKED_FOR[table]
-    if name_column is None:
-        return set()
-    names = {definition[name_column] for definition in definitions.values()}
-    columns = (c.OBSERVER, name_column)
-    return set(
-        snapshot.distinct(
-            table, columns, lambda col: _is_view(col) & is_in(col(name_column), names)
-        )
-    )
 
 
 def _definitions_by_key(table: str, rows: list[Row]) -> _Definitions:
@@ -252,9 +245,7 @@ def _view_key(table: str, row: Row) -> tuple[str, _Key]:
 def _cluster_members(snapshot: Snapshot) -> _Members:
     members: _Members = {}
     columns = (c.QMGR, c.CLUSTER, c.QMTYPE)
-    for qmgr, cluster, qmtype in snapshot.distinct(
-        CLUSTER_CHANNELS.name, columns, lambda col: ~_is_view(col)
-    ):
+    for qmgr, cluster, qmtype in snapshot.distinct(CLUSTER_CHANNELS.name, columns, is_owners_view):
         if cluster:
             members[qmgr, cluster] = members.get((qmgr, cluster)) or qmtype == QmType.REPOS
     return members

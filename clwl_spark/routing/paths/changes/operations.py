@@ -7,7 +7,7 @@ would show.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import chain
 from textwrap import indent
 from typing import Final, NamedTuple
@@ -196,32 +196,14 @@ class ChangeTexts:
     """The status text that some stops and starts produce, and their other effects.
 
     Attributes:
-        of_qmgr: the text for ingest, by queue manager.
-        down: queue managers that are down, on which nothing is put.
-        defining: queue managers whose text has commands, and not only channel status.
-        channels: the channels whose status the texts show.
+        senders: as in `SnapshotOutline`, after the changes.
         commands: queue manager -> what an administrator runs there to make the changes.
-        operations: the stops and starts of non-cluster channels, in order.
-        started: (queue manager, channel) of the CLUSSDRs that begin to run.
-    """
-
-    of_qmgr: Mapping[str, str]
-    down: frozenset[str]
-    defining: frozenset[str]
-    channels: frozenset[str]
-    commands: Mapping[str, Sequence[str]]
-    operations: Sequence[StatusChange]
-    started: frozenset[tuple[str, str]]
-
-
-@dataclass(frozen=True, slots=True)
-class _ChangeDraft:
-    """The result of the changes so far. Most fields are as in `SnapshotOutline` or `ChangeTexts`.
-
-    Attributes:
         lines: the MQSC commands for ingest, by queue manager.
         shown: queue manager -> (channel, type, other end) -> the last status. Two statuses of one
             channel in a text would contradict each other.
+        operations: the stops and starts of non-cluster channels, in order.
+        started: (queue manager, channel) of the CLUSSDRs that begin to run.
+        down: queue managers that are down, on which nothing is put.
         receivers: (queue manager, channel) -> the status that a change gave its CLUSRCVR.
     """
 
@@ -252,21 +234,20 @@ class _ChangeDraft:
             body += f" XMITQ({xmitq})"
         self.shown[qmgr][channel, "CLUSSDR", dest] = _chstatus_output(body)
 
-    def finish(self) -> ChangeTexts:
+    def sender_tier(self, qmgr: str, channel: str, dest: str) -> int:
+        """Return how workload balancing ranks a CLUSSDR's status (higher is worse); 0 if none."""
+        status, _ = self.senders.get(SenderKey(qmgr, channel, dest), SenderStatus())
+        return STATUS_TIERS.get(status, 0)
+
+    @property
+    def of_qmgr(self) -> dict[str, str]:
+        """The text for ingest, by queue manager."""
         texts = {}
         for qmgr in dict.fromkeys([*self.lines, *self.shown]):
             header = f"Starting MQSC for queue manager {qmgr}."
             lines = [header, *self.lines.get(qmgr, ()), *self.shown.get(qmgr, {}).values()]
             texts[qmgr] = "\n".join(lines) + "\n"
-        return ChangeTexts(
-            of_qmgr=texts,
-            down=frozenset(self.down),
-            defining=frozenset(self.lines),
-            channels=frozenset(channel for shown in self.shown.values() for channel, _, _ in shown),
-            commands=dict(self.commands),
-            operations=self.operations,
-            started=frozenset(self.started),
-        )
+        return texts
 
 
 def build_change_texts(
@@ -279,22 +260,21 @@ def build_change_texts(
     Raises:
         NothingHitError: the snapshot has no such queue manager or channel.
     """
-    draft = _ChangeDraft(dict(outline.senders))
+    draft = ChangeTexts(dict(outline.senders))
     # Each change sees the result of the earlier ones.
-    current = replace(outline, senders=draft.senders)
     for change in changes:
         if isinstance(change, ChannelCommand):
             with suppress(NothingHitError) if skips_unknown else nullcontext():
-                _set_channel_status(change, current, draft)
+                _set_channel_status(change, outline, draft)
         elif isinstance(change, QmgrUp):
-            _start_qmgr(change, current, draft)
+            _start_qmgr(change, outline, draft)
         else:
-            _end_qmgr(change, current, draft)
-    return draft.finish()
+            _end_qmgr(change, outline, draft)
+    return draft
 
 
 def _set_channel_status(
-    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, outline: SnapshotOutline, draft: ChangeTexts
 ) -> None:
     if change.on:
         require_qmgr(change.words, change.on, outline)
@@ -306,7 +286,7 @@ def _set_channel_status(
 
 
 def _set_cluster_channel(
-    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, outline: SnapshotOutline, draft: ChangeTexts
 ) -> None:
     hosts = _receiver_hosts(change, outline)
     commanded = set()
@@ -330,7 +310,7 @@ def _set_cluster_channel(
 
 
 def _set_message_channel(
-    change: ChannelCommand, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, outline: SnapshotOutline, draft: ChangeTexts
 ) -> bool:
     """Return whether the channel exists. Without ON, the sending end is meant if there is one."""
     ends = {
@@ -375,7 +355,7 @@ def _receiver_hosts(change: ChannelCommand, outline: SnapshotOutline) -> list[st
 
 
 def _set_receiver_status(
-    change: ChannelCommand, owner: str, outline: SnapshotOutline, draft: _ChangeDraft
+    change: ChannelCommand, owner: str, outline: SnapshotOutline, draft: ChangeTexts
 ) -> None:
     """Make the senders retry or run. A CLUSSDR in a worse state, such as STOPPED, keeps it."""
     draft.receivers[owner, change.channel] = change.status
@@ -387,11 +367,11 @@ def _set_receiver_status(
         draft.shown[owner][change.channel, "CLUSRCVR", partner] = _chstatus_output(body)
     status = _RETRYING if change.status == "STOPPED" else change.status
     for sender in senders:
-        if _sender_status_tier(outline, sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
+        if draft.sender_tier(sender, change.channel, owner) <= STATUS_TIERS[_RETRYING]:
             draft.set_sender_status(sender, change.channel, owner, status)
 
 
-def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
+def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: ChangeTexts) -> None:
     require_qmgr(change.words, change.qmgr, outline)
     draft.down.add(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "STOPPED"))
@@ -403,11 +383,11 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: _ChangeDraft) -
     )
     for sender in outline.cluster_peers(change.qmgr):
         for channel in channels:
-            if _sender_status_tier(outline, sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
+            if draft.sender_tier(sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
                 draft.set_sender_status(sender, channel, change.qmgr, _RETRYING)
 
 
-def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -> None:
+def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: ChangeTexts) -> None:
     require_qmgr(change.words, change.qmgr, outline)
     draft.down.discard(change.qmgr)
     draft.operations.append(StatusChange(change.qmgr, "", "RUNNING"))
@@ -415,12 +395,6 @@ def _start_qmgr(change: QmgrUp, outline: SnapshotOutline, draft: _ChangeDraft) -
     for (sender, channel, owner), (status, _) in list(draft.senders.items()):
         if owner == change.qmgr and status == _RETRYING:
             draft.set_sender_status(sender, channel, owner, "RUNNING")
-
-
-def _sender_status_tier(outline: SnapshotOutline, sender: str, channel: str, owner: str) -> int:
-    """Return how workload balancing ranks a CLUSSDR's status (higher is worse); 0 if none."""
-    status, _ = outline.senders.get(SenderKey(sender, channel, owner), SenderStatus())
-    return STATUS_TIERS.get(status, 0)
 
 
 def _chstatus_output(body: str) -> str:

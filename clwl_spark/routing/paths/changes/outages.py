@@ -138,18 +138,15 @@ class Components:
             if outage.to in ("", qmgr) and outage.on != qmgr
         ]
         is_known_qmgr = outage.part is OutageKind.QMGR and outage.name in self.defined
-        if not (overrides or is_known_qmgr or self.stopped_senders([outage])):
-            raise UnknownOutageError(
-                f"cannot simulate the outage {outage}: the snapshot has no such {outage.part} "
-                f"(names are case-sensitive). Available: {self._suggest_names(outage)}"
-            )
-        return overrides
-
-    def _suggest_names(self, outage: Outage) -> str:
+        if overrides or is_known_qmgr or self.stopped_senders([outage]):
+            return overrides
         names = sorted({valid.name for valid in self.outages([outage.part])})
         shown = [name for name in names if name.upper() == outage.name.upper()] or names[:8]
         ellipsis = ", ..." if len(names) > len(shown) else ""
-        return (", ".join(shown) or "none") + ellipsis
+        raise UnknownOutageError(
+            f"cannot simulate the outage {outage}: the snapshot has no such {outage.part} "
+            f"(names are case-sensitive). Available: {', '.join(shown) or 'none'}{ellipsis}"
+        )
 
 
 def down_qmgrs(case: Sequence[Outage]) -> frozenset[str]:
@@ -382,7 +379,15 @@ def flow_changes_during(
         if flow.streamed
     }
     puts_by_component = _puts_by_component(base, flows, stream_puts)
-    simple_puts = _simple_puts(base, flows).difference(watched)
+    # These cannot be harmed by moving messages between their existing routes. An exit can react to
+    # any status, and losing one route can close a loop.
+    simple_puts = set()
+    if not base.rule_set.exit_function:
+        simple_puts = {
+            put
+            for put, flow in flows.items()
+            if not flow.problems and not flow.streamed and _leads_forward(flow)
+        }.difference(watched)
 
     def puts_at_risk(case: OutageCase) -> list[Put]:
         during = _CasePaths(base, case)
@@ -417,18 +422,6 @@ def _puts_by_component(
             for name in _names_at(flow_hop):
                 puts[name].add(put)
     return puts
-
-
-def _simple_puts(base: Paths, flows: Mapping[Put, Flow]) -> set[Put]:
-    """Return the puts that cannot be harmed by moving messages between their existing routes."""
-    if base.rule_set.exit_function:
-        return set()  # An exit can react to any status.
-    # Losing one route can close a loop.
-    return {
-        put
-        for put, flow in flows.items()
-        if not flow.problems and not flow.streamed and _leads_forward(flow)
-    }
 
 
 def _in_batches(

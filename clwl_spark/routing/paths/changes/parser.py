@@ -141,8 +141,11 @@ def parse_change(words: str) -> Change:
     Raises:
         UnknownChangeError: it is not a supported change. The message suggests similar ones.
     """
-    one_line = " ".join(clean(words, MQ_SYNTAX).splitlines()).strip()
-    text, on = _split_on_clause(one_line)
+    text = " ".join(clean(words, MQ_SYNTAX).splitlines()).strip()
+    on = ""
+    if match := _ON.search(text):
+        text = text[: match.start()]
+        on = unquote_value(match[1])
     words = without_passwords(words)  # From here on, this text is only quoted in errors.
     if match := _END_OR_START_QMGR.fullmatch(text):
         qmgr = unquote_value(match[1])
@@ -190,16 +193,6 @@ def _parse_mqsc_change(words: str, text: str, on: str) -> DefinitionChange | Oth
     return DefinitionChange(words, text, command, on)
 
 
-def _split_on_clause(text: str) -> tuple[str, str]:
-    """Split a what-if change such as `... ON QM1` into its command and queue manager, or ''."""
-    match = _ON.search(text)
-    if match is None:
-        return text, ""
-    command = text[: match.start()]
-    qmgr = EVERYWHERE if match[1] == EVERYWHERE else unquote_value(match[1])
-    return command, qmgr
-
-
 def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> ConsumerChange:
     verb, quoted_queue, option = match.groups()
     verb = verb.upper()
@@ -215,14 +208,20 @@ def _parse_consumer_change(words: str, match: re.Match[str], on: str) -> Consume
 def _parse_channel_command(words: str, match: re.Match[str], on: str) -> ChannelCommand:
     verb, quoted_channel, parameters = match.groups()
     verb = verb.upper()
-    if unknown := _unknown_channel_keyword(parameters):
+    # A value is in brackets, and can have a pair of its own, as in CONNAME('host(1414)').
+    without_values = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", parameters)
+    keywords = {keyword.upper() for keyword in re.findall(r"\w+", without_values)}
+    if unknown := min(keywords - _CHANNEL_KEYWORDS, default=""):
         hint = _suggest_similar(unknown, sorted(_CHANNEL_KEYWORDS))
         raise UnknownChangeError(f"'{words}': {verb} CHANNEL has no parameter {unknown}{hint}")
     status = "RUNNING"
     if verb == "STOP":
         if reason := rejection_reason(match[0]):
             raise UnknownChangeError(f"'{words}': {reason}")
-        status = _status_after_stop(parameters)
+        # MQ's default is INACTIVE if QMNAME or CONNAME selects some instances.
+        status = "INACTIVE" if _ONE_PARTNER.search(parameters) else "STOPPED"
+        if stated := _STOPPED_AS.search(parameters):
+            status = stated[1].upper()
     partner = _TO.search(parameters)
     return ChannelCommand(
         words,
@@ -233,21 +232,6 @@ def _parse_channel_command(words: str, match: re.Match[str], on: str) -> Channel
     )
 
 
-def _unknown_channel_keyword(parameters: str) -> str:
-    """Return a keyword that STOP and START CHANNEL do not have; '' if all are valid."""
-    # A value is in brackets, and can have a pair of its own, as in CONNAME('host(1414)').
-    without_values = re.sub(r"\((?:[^()]|\([^()]*\))*\)", " ", parameters)
-    keywords = {keyword.upper() for keyword in re.findall(r"\w+", without_values)}
-    return min(keywords - _CHANNEL_KEYWORDS, default="")
-
-
-def _status_after_stop(parameters: str) -> str:
-    if stated := _STOPPED_AS.search(parameters):
-        return stated[1].upper()
-    # MQ's default is INACTIVE if QMNAME or CONNAME selects some instances.
-    return "INACTIVE" if _ONE_PARTNER.search(parameters) else "STOPPED"
-
-
 def _suggest_command(text: str) -> str:
     verb_and_type = " ".join(re.findall(r"\w+", text.upper())[:2])
     return _suggest_similar(verb_and_type, _COMMAND_STARTS)
@@ -255,12 +239,9 @@ def _suggest_command(text: str) -> str:
 
 def _suggest_attribute(text: str) -> str:
     start = re.match(r"\s*(\w+)\s+(\w+)", text)
-    if start is None:
+    if not start or start[1].upper() not in VERBS or start[2].upper() not in OBJECTS:
         return _suggest_command(text)
-    verb, object_type = (word.upper() for word in start.groups())
-    if verb not in VERBS or object_type not in OBJECTS:
-        return _suggest_command(text)
-    allowed = sorted(DEFINED[OBJECTS[object_type]])
+    allowed = sorted(DEFINED[OBJECTS[start[2].upper()]])
     # The first keyword with a value is the object type.
     attributes = re.findall(r"([A-Za-z]\w*)\s*\(", text)[1:]
     unknown = [keyword.upper() for keyword in attributes if keyword.upper() not in allowed]

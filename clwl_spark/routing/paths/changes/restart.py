@@ -45,7 +45,14 @@ def after_restart(network: Network, before: Network, only: Channels | None = Non
     `before` has the definitions under which the status was captured. The result is the same object
     if a restart changes nothing.
     """
-    snapshot = _with_switched_queues(network, before, only)
+    snapshot = network.snapshot
+    if switches := _xmitq_switches(network, before, only):
+        of_senders = one_of(c.QMGR, {qmgr for qmgr, _, _ in switches})
+        rows = snapshot.select(CHANNEL_STATUS.name, of_senders).to_pylist()
+        for row in rows:
+            row[c.XMITQ] = switches.get((row[c.QMGR], row[c.CHANNEL], row[c.XMITQ]), row[c.XMITQ])
+        snapshot = snapshot.replacing(CHANNEL_STATUS.name, of_senders, rows)
+
     statuses = snapshot.select(MESSAGE_CHANNEL_STATUS.name).to_pylist()
     restarted = []
     for status in statuses:
@@ -57,20 +64,6 @@ def after_restart(network: Network, before: Network, only: Channels | None = Non
     if restarted == statuses:
         return snapshot
     return snapshot.replacing(MESSAGE_CHANNEL_STATUS.name, every_row, restarted)
-
-
-def _with_switched_queues(network: Network, before: Network, only: Channels | None) -> Snapshot:
-    snapshot = network.snapshot
-    switches = _xmitq_switches(network, before, only)
-    if not switches:
-        return snapshot
-    of_senders = one_of(c.QMGR, {qmgr for qmgr, _, _ in switches})
-
-    statuses = snapshot.select(CHANNEL_STATUS.name, of_senders).to_pylist()
-    for status in statuses:
-        current = status[c.XMITQ]
-        status[c.XMITQ] = switches.get((status[c.QMGR], status[c.CHANNEL], current), current)
-    return snapshot.replacing(CHANNEL_STATUS.name, of_senders, statuses)
 
 
 def _xmitq_switches(

@@ -60,7 +60,10 @@ def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> It
 
     If `after` is an edited copy of `before`, only the edited rows are read.
     """
-    is_edited = _is_derived(after, before)
+    origin: object = after
+    while isinstance(origin, Snapshot) and origin is not before:
+        origin = origin.source
+    is_edited = origin is before
     new_edits = after.edits()[len(before.edits()) :]
     for table in tables:
         conditions: list[Condition] = [every_row]
@@ -68,12 +71,6 @@ def changed_rows(before: Snapshot, after: Snapshot, tables: Iterable[str]) -> It
             conditions = [edit.condition for edit in new_edits if edit.table == table]
         if conditions:
             yield from _compare_table(before, after, table, any_of(conditions))
-
-
-def _is_derived(snapshot: object, origin: Snapshot) -> bool:
-    while isinstance(snapshot, Snapshot) and snapshot is not origin:
-        snapshot = snapshot.source
-    return snapshot is origin
 
 
 def _compare_table(

@@ -97,7 +97,12 @@ def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -
     for change in rows:
         for row in change.versions:
             _add_row_to_scope(changed, change, row, sides)
-    changed.anywhere |= {(AT, qmgr) for qmgr in _wholly_affected_qmgrs(rows, before, after)}
+    # Queue managers that start or stop, come or go, or gain or lose their view or repositories.
+    qmgrs = (before.down ^ after.down) | (before.defined ^ after.defined)
+    for table in {row.table for row in rows}.intersection(_VIEWED):
+        qmgrs |= _qmgrs_with_own_view(before, table) ^ _qmgrs_with_own_view(after, table)
+    qmgrs |= _qmgrs_with_changed_repository_access(rows, before, after)
+    changed.anywhere |= {(AT, qmgr) for qmgr in qmgrs}
     changed_links = before.links.items() ^ after.links.items()
     changed.anywhere |= {(NAME, xmitq) for (_, xmitq), _ in changed_links}
     return PutScope(
@@ -105,15 +110,6 @@ def affected_puts(rows: Sequence[ChangedRow], before: Network, after: Network) -
         qmgrs=_leading_to(changed.qmgrs, sides),
         local=_leading_to(changed.local, sides),
     )
-
-
-def _wholly_affected_qmgrs(rows: Sequence[ChangedRow], before: Network, after: Network) -> set[str]:
-    """Return those that start or stop, come or go, or gain or lose their view or repositories."""
-    qmgrs = set(before.down ^ after.down)
-    qmgrs |= before.defined ^ after.defined
-    for table in {row.table for row in rows}.intersection(_VIEWED):
-        qmgrs |= _qmgrs_with_own_view(before, table) ^ _qmgrs_with_own_view(after, table)
-    return qmgrs | _qmgrs_with_changed_repository_access(rows, before, after)
 
 
 def puts_through(network: Network, column: str, name: str) -> PutScope:

@@ -132,7 +132,10 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
     """Return the CHLAUTH rules that may decide a connection, in order. The last always matches."""
     qmgr, channel, remote = entrance
     channel_user = network.attribute(qmgr, "channel", channel, "MCAUSER") or ""
-    skipped_types = _inapplicable_rule_types(network, qmgr, channel)
+    skipped_types = {"BLOCKUSER"}  # MQ applies these later, to the resulting user.
+    skipped_types.add("QMGRMAP" if is_client_channel(network, qmgr, channel) else "USERMAP")
+    if network.cipher(network.channel(qmgr, channel)) == "":
+        skipped_types.add("SSLPEERMAP")
     rules = []
     for definition in _rules_for_channel(network, qmgr, channel):
         if definition.type in skipped_types:
@@ -146,14 +149,6 @@ def _possible_rules(network: Network, entrance: Entrance) -> list[_Rule]:
             if not rule.conditions:
                 return rules
     return [*rules, _Rule(user=channel_user)]
-
-
-def _inapplicable_rule_types(network: Network, qmgr: str, channel: str) -> set[str]:
-    types = {"BLOCKUSER"}  # MQ applies these later, to the resulting user.
-    types.add("QMGRMAP" if is_client_channel(network, qmgr, channel) else "USERMAP")
-    if network.cipher(network.channel(qmgr, channel)) == "":
-        types.add("SSLPEERMAP")
-    return types
 
 
 def _alternative_conditions(definition: _RuleDefinition) -> list[dict[str, str]]:

@@ -37,8 +37,11 @@ def check_listener(ends: ChannelPair) -> Iterator[Obstacle]:
     listener = listeners[0]
     if listener[c.STATUS] or ends.network.captured(called, "LSSTATUS"):
         text = f"listener {listener[c.LISTENER]} on {called} is not running"
-        fix = f"{_start_listener_advice(listener)} on {called}"
-        yield _listener_doubt(ends, listener, text, fix)
+        fix = commands.command("START", "LISTENER", listener[c.LISTENER])
+        if not starts_with_qmgr(listener):
+            alter = commands.alter("LISTENER", listener[c.LISTENER], TRPTYPE="TCP", CONTROL="QMGR")
+            fix += f" and, so that it starts with its queue manager, {alter}"
+        yield _listener_doubt(ends, listener, text, f"{fix} on {called}")
 
 
 def check_changed_listener(ends: ChannelPair) -> Iterator[Obstacle]:
@@ -114,11 +117,3 @@ def _listener_evidence(ends: ChannelPair) -> tuple[tuple[Row, str], ...]:
         (listener, f"listener {listener[c.LISTENER]} has PORT({port})")
         for port, listener in ends.listeners.items()
     )
-
-
-def _start_listener_advice(listener: Row) -> str:
-    start = commands.command("START", "LISTENER", listener[c.LISTENER])
-    if starts_with_qmgr(listener):
-        return start
-    alter = commands.alter("LISTENER", listener[c.LISTENER], TRPTYPE="TCP", CONTROL="QMGR")
-    return f"{start} and, so that it starts with its queue manager, {alter}"

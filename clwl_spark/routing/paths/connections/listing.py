@@ -55,7 +55,9 @@ def _point_to_point_connections(network: Network) -> Iterator[Connection]:
             qmgr in network.snapshot.groups and xmitq and sender not in network.senders(qmgr, xmitq)
         )
         if (xmitq or sender[c.CONNAME]) and not runs_elsewhere:
-            yield Connection(qmgr, sender[c.CHANNEL], _identify_partner(network, sender))
+            status = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, sender[c.CHANNEL])
+            linked = network.other_end(qmgr, xmitq or "", status.get(c.REMOTE_QMGR, ""))
+            yield Connection(qmgr, sender[c.CHANNEL], linked or address_owner(network, sender))
 
 
 def _clussdr_partners(network: Network, sender: Row, owners: set[str]) -> list[str]:
@@ -80,11 +82,3 @@ def _clussdr_partners(network: Network, sender: Row, owners: set[str]) -> list[s
 
     best = max(map(score, owners))
     return [owner for owner in sorted(owners) if score(owner) == best]
-
-
-def _identify_partner(network: Network, sender: Row) -> str:
-    """Return the queue manager that a sender channel connects to; '' if it is not known."""
-    qmgr = sender[c.QMGR]
-    status = network.row(MESSAGE_CHANNEL_STATUS, qmgr, c.CHANNEL, sender[c.CHANNEL])
-    linked = network.other_end(qmgr, sender[c.XMITQ] or "", status.get(c.REMOTE_QMGR, ""))
-    return linked or address_owner(network, sender)

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.mq import commands
 from clwl_spark.routing.paths.connections.pairs import ChannelPair, alter_channel
@@ -13,13 +13,8 @@ from clwl_spark.tables import columns as c
 
 _TLS_13: Final = re.compile(r"ANY_TLS13.*|TLS_(AES|CHACHA20)_.*")
 _DEFAULT_SEQWRAP: Final = "999999999"
-
-
-class _EndValues(NamedTuple):
-    """An attribute's values at the two ends of a channel; None = not captured."""
-
-    sending: str | None
-    receiving: str | None
+_EndValues = tuple[str | None, str | None]
+"""An attribute's values at the sending and the receiving end; None = not captured."""
 
 
 def check_cipher(ends: ChannelPair) -> Iterator[Obstacle]:
@@ -40,7 +35,7 @@ def check_cipher(ends: ChannelPair) -> Iterator[Obstacle]:
 
 
 def _ciphers(ends: ChannelPair) -> _EndValues:
-    return _EndValues(ends.network.cipher(ends.sender), ends.network.cipher(ends.receiver))
+    return ends.network.cipher(ends.sender), ends.network.cipher(ends.receiver)
 
 
 def _ciphers_conflict(one: str, other: str) -> bool:
@@ -60,8 +55,9 @@ def _ciphers_conflict(one: str, other: str) -> bool:
 
 def _changed_cipher_doubts(old: ChannelPair, new: ChannelPair) -> Iterator[Obstacle]:
     ciphers = _ciphers(new)
-    receiver_negotiates = None not in ciphers and str(ciphers.receiving).startswith("ANY")
-    ends_agree = ciphers.sending == ciphers.receiving or receiver_negotiates
+    sending, receiving = ciphers
+    receiver_negotiates = None not in ciphers and str(receiving).startswith("ANY")
+    ends_agree = sending == receiving or receiver_negotiates
     for end, before, after in zip((new.sender, new.receiver), _ciphers(old), ciphers, strict=True):
         if before is None or after is None or after == before:
             continue
@@ -114,4 +110,4 @@ def _seqwraps(ends: ChannelPair) -> _EndValues:
         channel = end.get(c.CHANNEL, "")
         return ends.network.attribute(qmgr, "channel", channel, "SEQWRAP", _DEFAULT_SEQWRAP)
 
-    return _EndValues(seqwrap(ends.sender), seqwrap(ends.receiver))
+    return seqwrap(ends.sender), seqwrap(ends.receiver)
