@@ -13,7 +13,6 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from clwl_spark.mq.read import values
@@ -26,7 +25,6 @@ from clwl_spark.mq.read.records import (
     FileState,
     Key,
     Reject,
-    ScriptCommand,
     SourcedRow,
     StatementError,
     all_definitions,
@@ -118,24 +116,17 @@ def override_base_repositories(states: Sequence[FileState], namelists: Namelists
         if namelist and namelist not in namelists:
             # Only a script's ALTER QMGR is rejected here. `build_context` reports the others.
             if new.is_change:
-                _reject_unknown_reposnl(state, new, namelist)
+                reason = str(missing_namelist_error(namelist, "REPOSNL", state.qmgr))
+                state.rejects.append(Reject(state.source, new.line, f"REPOSNL({namelist})", reason))
+                # An attribute can also be present as a copy for storage, under `PREFIX`.
+                dropped = ("REPOS", "REPOSNL", f"{PREFIX}REPOS", f"{PREFIX}REPOSNL")
+                state.objects[key] = replace(new, attributes=without_keys(new.attributes, dropped))
         # Override only if `old` is from the base snapshot (line 0), and `new` is not known to be
         # older. An undated definition has the time ''.
         elif not (old.line or "" < _altered_at(new) < _altered_at(old)):
             files[0].objects[key] = replace(
                 old, attributes=old.attributes | _cluster_attributes(new)
             )
-
-
-def _reject_unknown_reposnl(state: FileState, definition: Definition, namelist: str) -> None:
-    """Reject an unknown REPOSNL, and remove REPOS and REPOSNL from the file's ALTER QMGR."""
-    reason = str(missing_namelist_error(namelist, "REPOSNL", state.qmgr))
-    state.rejects.append(Reject(state.source, definition.line, f"REPOSNL({namelist})", reason))
-    # An attribute can also be present as a copy for storage, whose keyword starts with `PREFIX`.
-    remaining = without_keys(
-        definition.attributes, ("REPOS", "REPOSNL", f"{PREFIX}REPOS", f"{PREFIX}REPOSNL")
-    )
-    state.objects[definition.kind, definition.name] = replace(definition, attributes=remaining)
 
 
 def apply_to_earlier_files(states: Sequence[FileState]) -> None:
@@ -261,25 +252,8 @@ def assemble_rows(states: Sequence[FileState]) -> tuple[list[SourcedRow], list[R
     `states` is not modified.
     """
     states = reconcile_files(states)
-    _keep_triggered_channels(states)
-    context, rejects = build_context(states)
-    rows: list[SourcedRow] = []
-    for state in states:
-        file_rejects: list[Reject] = list(state.rejects)
-        rows.extend(_file_rows(state, context, file_rejects))
-        rejects.extend(sorted(file_rejects, key=lambda reject: reject.line))
-    rows.extend(_refused_views(states, rows))
-    rows.extend(authority_rows(states))
-    rows.extend(rule_rows(states))
-    return rows, rejects
-
-
-def _keep_triggered_channels(states: Sequence[FileState]) -> None:
-    """Restore the USERDATA of each process that a transmission queue triggers, in place.
-
-    The parser masks most USERDATA, because it may be a secret. In a transmission queue's process it
-    is the name of the channel to start, and only now is it known which processes those are.
-    """
+    # The parser masks most USERDATA, because it may be a secret. In a transmission queue's process
+    # it is the name of the channel to start, and only now is it known which processes those are.
     # PROCESS has no column, so it is kept under a keyword with `PREFIX`, and still has its quotes.
     process_keys = {
         ("process", unquote_value(definition.attributes.get(f"{PREFIX}PROCESS", "")))
@@ -290,6 +264,23 @@ def _keep_triggered_channels(states: Sequence[FileState]) -> None:
         for key in process_keys & state.objects.keys():
             attributes = values.with_triggered_channel(state.objects[key].attributes)
             state.objects[key] = replace(state.objects[key], attributes=attributes)
+
+    context, rejects = build_context(states)
+    rows: list[SourcedRow] = []
+    for state in states:
+        file_rejects: list[Reject] = list(state.rejects)
+        rows.extend(_file_rows(state, context, file_rejects))
+        rejects.extend(sorted(file_rejects, key=lambda reject: reject.line))
+    # The cluster objects that MQ refused to display are unknown, and not absent, unless another
+    # DISPLAY lists them in full.
+    complete = {row.values["table"] for row in rows if row.table == "views"}
+    refused = {table: (state, line) for state in states for table, line in state.refused.items()}
+    for table, (state, line) in without_keys(refused, complete).items():
+        view: Row = {"observer": state.qmgr, "table": table, "whole": False}
+        rows.append(SourcedRow("views", view, state.source, line))
+    rows.extend(authority_rows(states))
+    rows.extend(rule_rows(states))
+    return rows, rejects
 
 
 def reconcile_files(states: Sequence[FileState]) -> list[FileState]:
@@ -444,53 +435,34 @@ def _file_rows(
             rejects.append(statement_reject(state.source, displayed, str(error)))
             unread_kinds.add(displayed.kind)
     yield from capture_rows(state, unread_kinds | failed_kinds)
-    yield from _complete_view_rows(state, unread_kinds)
-    yield from map(partial(_action_row, state), state.actions)
+    yield from _view_and_action_rows(state, unread_kinds)
 
 
-def _action_row(state: FileState, script: ScriptCommand) -> SourcedRow:
-    command = " ".join(script.text.split())
-    match = _OBJECT_NAME.match(command)
-    row: dict[str, object] = {
-        "qmgr": state.qmgr,
-        "command": command,
-        "action": action_name(command),
-        "object": match[1] if match else None,
-    }
-    return SourcedRow("actions", row, state.source, script.line)
+def _view_and_action_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
+    """Yield a file's rows of `views` and `actions`.
 
-
-def _complete_view_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
-    """Yield `views` rows which record that a file lists all cluster queues, or all members.
-
-    Such a list shows that the queue manager sees no others. It needs an unfiltered DISPLAY QCLUSTER
-    or CLUSQMGR that MQ did not refuse. `unread` has the kinds of object, such as "queue", whose
-    list is incomplete because clwl rejected an entry.
+    A list of all cluster queues, or all members, shows that the queue manager sees no others. It
+    needs an unfiltered DISPLAY QCLUSTER or CLUSQMGR that MQ did not refuse. `unread` has the kinds
+    of object, such as "queue", whose list is incomplete because clwl rejected an entry.
     """
     # `asked` is the line of the DISPLAY, and is 0 unless that listed the whole view. The objects
     # are reversed, so that the first such DISPLAY of each kind gives the line.
     display_lines = {view.kind: view.asked for view in reversed(state.views) if view.asked}
     for kind, table in TABLES_OF_VIEWS.items():
         if kind in display_lines and kind not in unread and table not in state.refused:
-            row: dict[str, object] = {"observer": state.qmgr, "table": table, "whole": True}
+            row: Row = {"observer": state.qmgr, "table": table, "whole": True}
             yield SourcedRow("views", row, state.source, display_lines[kind])
 
-
-def _refused_views(states: Sequence[FileState], rows: Sequence[SourcedRow]) -> list[SourcedRow]:
-    """Return `views` rows which record that MQ refused to display some cluster objects.
-
-    They mark those objects as unknown, and not absent. There is one for each table whose DISPLAY
-    failed, unless `rows`, the rows built so far, show that a file lists that table in full.
-    """
-    complete = {row.values["table"] for row in rows if row.table == "views"}
-    refused = {table: (state, line) for state in states for table, line in state.refused.items()}
-    return [
-        SourcedRow(
-            "views", {"observer": state.qmgr, "table": table, "whole": False}, state.source, line
-        )
-        for table, (state, line) in refused.items()
-        if table not in complete
-    ]
+    for script in state.actions:
+        command = " ".join(script.text.split())
+        match = _OBJECT_NAME.match(command)
+        row = {
+            "qmgr": state.qmgr,
+            "command": command,
+            "action": action_name(command),
+            "object": match[1] if match else None,
+        }
+        yield SourcedRow("actions", row, state.source, script.line)
 
 
 def fill_remote_qmgrs(rows: Sequence[SourcedRow], receivers: Iterable[Row]) -> Iterator[SourcedRow]:

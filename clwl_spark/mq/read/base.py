@@ -95,8 +95,14 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
         (str(row["kind"]), str(row["object"])): row for row in rows.pop(values.DEFINITIONS_TABLE)
     }
     state.rules.extend(earlier_rules(definition_rows.values()))
-    for row in definition_rows.values():
-        _restore_if_only_definition(state, row)
+    # Namelists, processes and channels such as a SVRCONN have no row in any other table.
+    for (kind, name), row in definition_rows.items():
+        if kind in ("namelist", "process", "channel") and (kind, row["subtype"]) not in TABLE_OF:
+            attributes = values.restore_uninterpreted(row)
+            # A namelist's NAMES is also interpreted, so it is needed under its plain keyword too.
+            if kind == "namelist":
+                attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
+            state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
     for table, table_rows in rows.items():
         declared = OBJECT_TABLES[table]
         # An object has one row for each of its clusters.
@@ -106,22 +112,6 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(AUTHORITIES_TABLE, ()), qmgr))
     return state
-
-
-def _restore_if_only_definition(state: FileState, row: Values) -> None:
-    """Add the object of a `definitions` row to `state`, if it has no row in any other table.
-
-    Those are namelists, processes and channels such as a SVRCONN. `_restore_object` adds the rest.
-    """
-    kind = str(row["kind"])
-    name = str(row["object"])
-    if kind not in ("namelist", "process", "channel") or (kind, row["subtype"]) in TABLE_OF:
-        return
-    attributes = values.restore_uninterpreted(row)
-    # A namelist's NAMES is also interpreted, so it is needed under its plain keyword too.
-    if kind == "namelist":
-        attributes["NAMES"] = attributes.get(f"{values.PREFIX}NAMES", "")
-    state.objects[kind, name] = Definition(kind, str(row["subtype"]), name, attributes, 0)
 
 
 def _restore_object(

@@ -426,18 +426,6 @@ def with_captures(events: Iterable[Event]) -> Iterator[Event]:
             yield from request.captures(event.line, whole=True)
 
 
-def _request_after(event: Event, current: _Request) -> _Request | None:
-    """Return the DISPLAY that the output after `event` answers; None if that is still `current`.
-
-    An empty request means that no DISPLAY is known, as after the end of a session.
-    """
-    if isinstance(event, ScriptCommand | QmgrHint | OtherLine):
-        return _parse_request(event)
-    # A command on a shell line precedes its session's start, so that start does not cancel it.
-    is_next_session = current.in_session and isinstance(event, SessionStart)
-    return _Request() if is_next_session or isinstance(event, SessionEnd) else None
-
-
 def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObject:
     """Return a displayed object, marked if its DISPLAY may have left out related objects.
 
@@ -452,40 +440,6 @@ def _mark_if_filtered(displayed: DisplayObject, request: _Request) -> DisplayObj
     return displayed
 
 
-def _parse_request(event: ScriptCommand | QmgrHint | OtherLine) -> _Request | None:
-    """Return what the DISPLAY on a line asks for, and whether a name or a filter restricts it.
-
-    Another command or a prompt gives an empty request, which cancels the previous one. Unrelated
-    text gives None, so that the previous request still holds.
-    """
-    is_other_command = isinstance(event, ScriptCommand) and not event.verb.startswith("DIS")
-    display = None if is_other_command else find_display(event.text)
-    if display is None:
-        return None if isinstance(event, OtherLine) else _Request()
-    word, name, filters = display
-    subjects, is_filtered = _selected_subjects(_SYNONYMS.get(word, word), filters or {})
-    # Output that is piped into a program such as grep may have lost objects too.
-    by_filter = is_filtered or filters is None or bool(_PIPED.search(event.text))
-    return _Request(subjects, name != "*", by_filter, isinstance(event, ScriptCommand))
-
-
-def _selected_subjects(word: str, parameters: Mapping[str, str]) -> tuple[Sequence[str], bool]:
-    """Return the subjects that a DISPLAY lists, and whether a parameter leaves some objects out.
-
-    `word` is its object type. For example, QUEUE with TYPE(QCLUSTER) lists all of the subject
-    QCLUSTER, whereas QUEUE with CLUSTER(CL1) lists only part of QUEUE.
-    """
-    subjects: Sequence[str] = (word,) if word in KINDS else ()
-    is_filtered = False
-    for keyword, value in parameters.items():
-        if (word, keyword, value) in _BY_PARAMETER:
-            subjects = _BY_PARAMETER[word, keyword, value]
-        # DISTYPE only changes how a subscription is shown, and ALL and LIVE are not restrictions.
-        elif keyword != "DISTYPE" and value not in ("ALL", "LIVE"):
-            is_filtered = True
-    return subjects, is_filtered
-
-
 def _is_reply(event: Event, subject: str) -> bool:
     """Return whether parsed output is MQ's reply, even an empty one, to a DISPLAY of `subject`.
 
@@ -497,14 +451,32 @@ def _is_reply(event: Event, subject: str) -> bool:
     return isinstance(event, SkippedOutput) and event.what == NOTHING_FOUND
 
 
-def _subjects_of_dump(state: FileState) -> list[str]:
-    kinds = {kind for kind, _ in state.objects}
-    # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
-    if "channel" not in kinds:
-        return []
-    # DUMP stands for the dump itself. Listeners count as listed only if the dump shows one.
-    subjects = [DUMP, "QUEUE", "CHANNEL", "TOPIC"]
-    return [*subjects, "LISTENER"] if "listener" in kinds else subjects
+def _request_after(event: Event, current: _Request) -> _Request | None:
+    """Return the DISPLAY that the output after `event` answers; None if that is still `current`.
+
+    An empty request means that no DISPLAY is known, as after another command, a prompt or the end
+    of a session. Unrelated text changes nothing.
+    """
+    if not isinstance(event, ScriptCommand | QmgrHint | OtherLine):
+        # A command on a shell line precedes its session's start, so that start does not cancel it.
+        is_next_session = current.in_session and isinstance(event, SessionStart)
+        return _Request() if is_next_session or isinstance(event, SessionEnd) else None
+    is_other_command = isinstance(event, ScriptCommand) and not event.verb.startswith("DIS")
+    display = None if is_other_command else find_display(event.text)
+    if display is None:
+        return None if isinstance(event, OtherLine) else _Request()
+    written, name, filters = display
+    word = _SYNONYMS.get(written, written)
+    subjects: Sequence[str] = (word,) if word in KINDS else ()
+    # Output that is piped into a program such as grep may have lost objects too.
+    by_filter = filters is None or bool(_PIPED.search(event.text))
+    for keyword, value in (filters or {}).items():
+        if (word, keyword, value) in _BY_PARAMETER:
+            subjects = _BY_PARAMETER[word, keyword, value]
+        # DISTYPE only changes how a subscription is shown, and ALL and LIVE are not restrictions.
+        elif keyword != "DISTYPE" and value not in ("ALL", "LIVE"):
+            by_filter = True
+    return _Request(subjects, name != "*", by_filter, isinstance(event, ScriptCommand))
 
 
 def capture_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[SourcedRow]:
@@ -516,7 +488,13 @@ def capture_rows(state: FileState, unread: AbstractSet[str]) -> Iterator[Sourced
     captured = dict(state.captured)
     dump = captured.pop(DUMP, None)
     if dump and dump.whole and not state.rejects:
-        captured |= dict.fromkeys(_subjects_of_dump(state), dump)
+        kinds = {kind for kind, _ in state.objects}
+        # dmpmqcfg writes the channels after the queues, so a dump without any was cut short.
+        if "channel" in kinds:
+            # DUMP stands for the dump itself. Listeners count as listed only if the dump shows one.
+            captured |= dict.fromkeys((DUMP, "QUEUE", "CHANNEL", "TOPIC"), dump)
+            if "listener" in kinds:
+                captured["LISTENER"] = dump
     # Do not claim that a list is whole if one of its objects was rejected.
     for subject, event in captured.items():
         if not (event.whole and KINDS.get(subject) in unread):

@@ -15,8 +15,6 @@ from itertools import chain
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 
-import yaml
-
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.keywords import MQ_SYNTAX
 from clwl_spark.mq.read.mqsc import Command, changes_definitions, parse_command
@@ -139,8 +137,12 @@ def _add_document(deployment: Deployment, node: Any, data: Any, source: str, lin
         _add_resource(deployment, data)
     elif data.get("kind") == "ConfigMap":
         name = data["metadata"]["name"]
-        for key, lines in _config_map_lines(node, line):
-            deployment.items.append(Item(name, key, source, lines))
+        for entries in (value for key, value in node.value if key.value == "data"):
+            for key, value in entries.value:
+                # A block scalar ends at column 0 of the next line, which is not part of it.
+                end = value.end_mark.line + (value.end_mark.column > 0)
+                lines = range(line + key.start_mark.line, line + end)
+                deployment.items.append(Item(name, key.value, source, lines))
     for generator in data.get("configMapGenerator") or ():
         # An entry is either "path/queues.mqsc" or "key.mqsc=path/queues.mqsc".
         for key_and_file in generator.get("files") or ():
@@ -180,7 +182,11 @@ def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
     MQ's container image runs the MQSC files in /etc/mqm, so those volumes have a target there, as
     in `./qm1.mqsc:/etc/mqm/qm1.mqsc`.
     """
-    name = _service_environment(service).get("MQ_QMGR_NAME", "")
+    variables = service.get("environment") or {}
+    if isinstance(variables, list):
+        assignments = (assignment.partition("=") for assignment in variables)
+        variables = {variable: text for variable, _, text in assignments}
+    name = variables.get("MQ_QMGR_NAME", "")
     if not is_qmgr_name(name):
         return
     for volume in service.get("volumes") or ():
@@ -191,26 +197,6 @@ def _mqsc_volumes(service: Any) -> Iterator[tuple[str, str]]:  # noqa: ANN401
             target = volume["target"]
         if target.startswith("/etc/mqm"):
             yield name, host
-
-
-def _service_environment(service: Mapping[str, Any]) -> Mapping[str, str]:
-    variables = service.get("environment") or {}
-    if not isinstance(variables, list):
-        return variables
-    assignments = (assignment.partition("=") for assignment in variables)
-    return {variable: text for variable, _, text in assignments}
-
-
-def _config_map_lines(node: yaml.MappingNode, offset: int) -> Iterator[tuple[str, range]]:
-    """Yield each key of a ConfigMap's data, with its range of lines in the file.
-
-    Lines are counted from 0. `offset` is the number of lines before this YAML document.
-    """
-    for data in (value for key, value in node.value if key.value == "data"):
-        for key, value in data.value:
-            # A block scalar ends at column 0 of the next line, which is not part of it.
-            end = value.end_mark.line + (value.end_mark.column > 0)
-            yield key.value, range(offset + key.start_mark.line, offset + end)
 
 
 _USED_STANZA: Final = re.compile(r"(?:AutoCluster|Variables)[^\S\n]*:", re.IGNORECASE)
@@ -319,11 +305,6 @@ def _parse_auto_cluster(entries: Mapping[str, str]) -> tuple[str, dict[str, str]
         raise StatementError(f"AutoCluster has no attribute {unknown[0]}; use {', '.join(keys)}")
     if entries.get("TYPE", "").upper() != "UNIFORM" or not entries.get("CLUSTERNAME"):
         raise StatementError("AutoCluster needs Type=Uniform and a ClusterName")
-    repositories = _parse_repositories(entries)
-    return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
-
-
-def _parse_repositories(entries: Mapping[str, str]) -> dict[str, str]:
     repositories = {}
     for name_key, conname_key in _PAIRS:
         name = entries.get(name_key.upper(), "")
@@ -335,7 +316,7 @@ def _parse_repositories(entries: Mapping[str, str]) -> dict[str, str]:
             )
         if name:
             repositories[values.check_name("AutoCluster", name_key, name)] = conname
-    return repositories
+    return values.check_name("AutoCluster", "ClusterName", entries["CLUSTERNAME"]), repositories
 
 
 INSERT: Final = re.compile(r"\+([A-Z][A-Z0-9_]*)\+", re.IGNORECASE)
@@ -374,9 +355,9 @@ def parse_channel_command(script: ScriptCommand) -> Command | None:
     return command if command.kind == "channel" else None
 
 
-def channel_type(command: Command | None) -> str:
+def channel_type(command: Command) -> str:
     """Return the CHLTYPE of a command; '' if it has none."""
-    return command.attributes.get("CHLTYPE", "").upper() if command else ""
+    return command.attributes.get("CHLTYPE", "").upper()
 
 
 def expand_inserts(events: Iterable[Event], member: UniformMember) -> Iterator[Event]:
@@ -397,22 +378,16 @@ def _expand_command(script: ScriptCommand, member: UniformMember) -> Iterator[Sc
     """
     channel = parse_channel_command(script)
     template = channel.name if channel and f"+{QMNAME}+" in channel.name.upper() else ""
-    if template and channel_type(channel) == "CLUSSDR" and member.repositories:
+    if channel and template and channel_type(channel) == "CLUSSDR" and member.repositories:
         for variables in _repository_inserts(member):
             yield _fill_inserts(script, variables)
         return
     filled = _fill_inserts(script, {**member.variables, QMNAME: member.name})
     yield filled
-    if template and _joins_uniform_cluster(parse_channel_command(filled), member):
-        yield from _automatic_senders(script, template, member)
-
-
-def _joins_uniform_cluster(command: Command | None, member: UniformMember) -> bool:
-    return (
-        command is not None
-        and (command.verb, channel_type(command)) == ("DEFINE", "CLUSRCVR")
-        and command.attributes.get("CLUSTER") == member.variables.get(AUTOCL)
-    )
+    if template and (command := parse_channel_command(filled)):
+        is_receiver = (command.verb, channel_type(command)) == ("DEFINE", "CLUSRCVR")
+        if is_receiver and command.attributes.get("CLUSTER") == member.variables.get(AUTOCL):
+            yield from _automatic_senders(script, template, member)
 
 
 def _repository_inserts(member: UniformMember) -> Iterator[dict[str, str]]:

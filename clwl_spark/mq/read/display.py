@@ -188,7 +188,11 @@ def read_amq_objects(
     # Keep the attributes before a malformed line, report that line, and skip the rest.
     if end < len(lines) and _is_malformed_attribute(lines[end]):
         malformed = DisplayObject(end + 1, kind, {}, unread=lines[end].strip())
-        return [*displayed, malformed], _end_of_malformed(lines, end)
+        while end < len(lines) and (
+            _is_malformed_attribute(lines[end]) or _PLAIN.match(lines[end])
+        ):
+            end += 1
+        return [*displayed, malformed], end
     if displayed:
         return displayed, end
     # A few lines of other text, such as a pager's prompt, may precede the object.
@@ -311,14 +315,6 @@ def _is_malformed_attribute(line: str) -> bool:
     return word is not None and (word[1] or word[2]).upper() in EVERY_KEYWORD
 
 
-def _end_of_malformed(lines: Sequence[str], index: int) -> int:
-    while index < len(lines) and (
-        _is_malformed_attribute(lines[index]) or _PLAIN.match(lines[index])
-    ):
-        index += 1
-    return index
-
-
 def _end_of_value(lines: Sequence[str], index: int) -> int:
     """Return the index after the line at `index` and any lines that its last value wraps onto.
 
@@ -333,17 +329,13 @@ def _end_of_value(lines: Sequence[str], index: int) -> int:
         return next(ends, len(lines))
     for end in range(index + 1, min(len(lines), index + _MAX_VALUE_LINES)):
         line = lines[end].strip()
-        if not line or _begins_attribute(line):
+        word = _FIRST_WORD.match(line)
+        if not line or (word and word[1] in EVERY_KEYWORD):
             break
         text += line
         if not ends_inside_value(text):
             return end + 1
     return index + 1
-
-
-def _begins_attribute(line: str) -> bool:
-    word = _FIRST_WORD.match(line)
-    return word is not None and word[1] in EVERY_KEYWORD
 
 
 def _parse_attributes(body: Sequence[str], first: int) -> Iterator[LocatedAttribute]:
@@ -464,20 +456,6 @@ def read_zos_objects(
         # The report's own text starts with "Queue", which is no command prefix.
         lacks_prefix = after_id.split()[:1] == ["Queue"]
         return _read_group_members(lines, index, "" if lacks_prefix else system)
-    attributes, end = _read_zos_attributes(lines, index, rest)
-    if end < len(lines) and _END.match(lines[end]):
-        end += 1
-    # A z/OS message's ID does not show the kind, so '' lets the first keyword determine it.
-    return list(group_into_objects(attributes, "", system)), end
-
-
-def _read_zos_attributes(
-    lines: Sequence[str], index: int, rest: str
-) -> tuple[list[LocatedAttribute], int]:
-    """Return the attributes of the z/OS message at `lines[index]`, and the index after them.
-
-    `rest` is the text that follows the message ID and the command prefix on the first line.
-    """
     inline_pairs = parse_attribute_pairs(rest) if "(" in rest else ()
     attributes = [(index + 1, key, value) for key, value in inline_pairs]
     end = index + 1
@@ -488,7 +466,10 @@ def _read_zos_attributes(
             break
         attributes += ((end + 1, key, value) for key, value in parse_attribute_pairs(text))
         end = next_index
-    return attributes, end
+    if end < len(lines) and _END.match(lines[end]):
+        end += 1
+    # A z/OS message's ID does not show the kind, so '' lets the first keyword determine it.
+    return list(group_into_objects(attributes, "", system)), end
 
 
 def _read_group_members(
@@ -553,23 +534,14 @@ def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
     has_log_columns = bool(line[:text_column].strip())
     index += 1
     limit = min(len(lines), index + _MAX_VALUE_LINES)
-    while (
-        has_open_parenthesis("".join(parts))
-        and index < limit
-        and not _ends_unbalanced_value(lines[index], parts[-1])
-    ):
-        continuation = lines[index][text_column:] if has_log_columns else lines[index].lstrip()
+    while has_open_parenthesis("".join(parts)) and index < limit:
+        line = lines[index]
+        # A value such as DESCR(a (b) never balances, so it is taken to have ended if its last line
+        # ends with `)` and this one looks like another attribute.
+        has_ended = parts[-1].endswith(")") and (_NEXT.match(line) or _BARE.match(line))
+        if has_ended or _ends_zos_message(line):
+            break
+        continuation = line[text_column:] if has_log_columns else line.lstrip()
         parts.append(continuation.rstrip())
         index += 1
     return "".join(parts), index
-
-
-def _ends_unbalanced_value(line: str, before: str) -> bool:
-    """Return whether a z/OS DISPLAY value with an unmatched `(` has ended before this line.
-
-    `before` is the previous line. A value such as DESCR(a (b) never balances, so it is taken to
-    have ended if that line ends with `)` and this one looks like another attribute.
-    """
-    if _ends_zos_message(line):
-        return True
-    return before.endswith(")") and bool(_NEXT.match(line) or _BARE.match(line))

@@ -106,11 +106,10 @@ VERBS: Final = {
 }
 """Every spelling of a verb that changes definitions -> its full word."""
 
-_OTHER_VERBS: Final = (
+OTHER_VERBS: Final = _keyword_set(
     "ARC ARCHIVE BACKUP CLEAR DIS DISPLAY END EXIT MOVE PIN PING PURGE QUIT REC RECOVER REF REFRESH"
     " RES RESET RESOLVE RVERIFY SET STA START STOP"
 )
-OTHER_VERBS: Final = frozenset(_OTHER_VERBS.split())
 """Verbs that change no definition."""
 
 ENDS: Final = frozenset({"END", "QUIT", "EXIT"})
@@ -174,10 +173,9 @@ BASE_TOPIC: Final = "SYSTEM.BASE.TOPIC"
 
 SYNONYMS: Final = {"TARGQ": "TARGET"}
 
-_STRUCTURAL: Final = (
+STRUCTURAL_KEYWORDS: Final = _keyword_set(
     "CHLTABLE CHLTYPE CLUSNL CLUSTER CMDSCOPE DESTCLAS LIKE NAMES REPOS REPOSNL TARGQ TOPICOBJ"
 )
-STRUCTURAL_KEYWORDS: Final = frozenset(_STRUCTURAL.split())
 """The attributes that a definition needs besides those with a column (`values.CONVERTED`)."""
 
 

@@ -89,18 +89,15 @@ def _merge_group(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
     Rows with an alteration time are merged first, oldest first, so that neither the order of the
     files nor an undated row between them decides which one wins.
     """
+    merge = partial(_merge_pair, rejects=rejects)
     dated = [row for row in rows if row.stamp]
     if len(dated) > 1:
         first_dated = rows.index(dated[0])
         dated.sort(key=lambda row: row.stamp)
         undated = [row for row in rows[first_dated:] if not row.stamp]
         # The merged dated rows take the place of the first of them.
-        rows = [*rows[:first_dated], _merge_in_order(dated, rejects), *undated]
-    return _merge_in_order(rows, rejects)
-
-
-def _merge_in_order(rows: list[SourcedRow], rejects: list[Reject]) -> SourcedRow:
-    return reduce(partial(_merge_pair, rejects=rejects), rows)
+        rows = [*rows[:first_dated], reduce(merge, dated), *undated]
+    return reduce(merge, rows)
 
 
 def _merge_pair(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -> SourcedRow:
@@ -157,7 +154,13 @@ def _settle_conflict(
     # A disputed status or suspension has its own kind of reject, as it puts the capture in doubt.
     disputed = _disputed_status(old, row)
     if disputed and not are_instances:
-        rejects.append(_status_reject(old, row, disputed))
+        reason = (
+            f"the files disagree about channel {row.values['channel']} on {row.values['qmgr']}: "
+            f"{disputed} is {row.values[disputed]!r} at {row.file}:{row.line} and "
+            f"{old.values[disputed]!r} at {old.file}:{old.line}. Remove the outdated one, or put "
+            "the time of each into its name, as in status_2026-09-07_0600.txt"
+        )
+        rejects.append(Reject(row.file, row.line, DISPUTED_STATUS, reason))
     elif not is_receiver:
         key = ", ".join(map(str, _row_key(row)[1:]))
         reason = (
@@ -203,26 +206,23 @@ def _merge_definitions(older: SourcedRow, newer: SourcedRow) -> SourcedRow:
 
 def _conflicting_column(old: SourcedRow, new: SourcedRow) -> str:
     """Return the first column in which two rows of one MQ object contradict each other, or ''."""
-    for column, old_value in old.values.items():
-        new_value = new.values.get(column)
-        differs = old_value != new_value and old.knows(column) and new.knows(column)
-        if differs and _is_contradiction(old.table, column, old_value, new_value):
+    table = old.table
+    for column, before in old.values.items():
+        after = new.values.get(column)
+        if before == after or not (old.knows(column) and new.knows(column)):
+            continue
+        attribute = ATTRIBUTES.get(table, {}).get(column)
+        role = attribute.role if attribute else None
+        # Counts change all the time, and a null delivery attribute was merely not captured.
+        if role is Role.COUNT or (role is Role.DELIVERY and None in (before, after)):
+            continue
+        # DISPLAY wraps a long selector and drops its quotes, so only its presence can be compared.
+        if column == "selector" and before and after:
+            continue
+        # A null stands for the default, so it does not contradict a default that is spelled out.
+        if effective_value(table, column, before) != effective_value(table, column, after):
             return column
     return ""
-
-
-def _is_contradiction(table: str, column: str, old: object, new: object) -> bool:
-    """Return whether two different values of a column cannot both describe one object."""
-    attribute = ATTRIBUTES.get(table, {}).get(column)
-    role = attribute.role if attribute else None
-    # Counts change all the time, and a null delivery attribute was merely not captured.
-    if role is Role.COUNT or (role is Role.DELIVERY and None in (old, new)):
-        return False
-    # DISPLAY wraps a long selector and drops its quotes, so only its presence can be compared.
-    if column == "selector" and old and new:
-        return False
-    # A null stands for the default, so it does not contradict a default that is spelled out.
-    return effective_value(table, column, old) != effective_value(table, column, new)
 
 
 def _fill_nulls(row: SourcedRow, other: SourcedRow) -> SourcedRow:
@@ -250,13 +250,3 @@ def _fill_nulls(row: SourcedRow, other: SourcedRow) -> SourcedRow:
 def _status_tier(row: SourcedRow) -> int:
     """Rank a row's channel status as the workload algorithm does; 1 is best (SEMANTICS 3)."""
     return STATUS_TIERS[str(row.values["status"] or DEFAULT_STATUS)]
-
-
-def _status_reject(old: SourcedRow, new: SourcedRow, column: str) -> Reject:
-    reason = (
-        f"the files disagree about channel {new.values['channel']} on {new.values['qmgr']}: "
-        f"{column} is {new.values[column]!r} at {new.file}:{new.line} and {old.values[column]!r} "
-        f"at {old.file}:{old.line}. Remove the outdated one, or put the time of each into its "
-        "name, as in status_2026-09-07_0600.txt"
-    )
-    return Reject(new.file, new.line, DISPUTED_STATUS, reason)

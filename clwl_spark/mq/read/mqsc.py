@@ -181,7 +181,17 @@ class _ToCommand(Transformer[Token, Command]):
         and one token with all the attributes.
         """
         verb_token, *parameter_tokens = tokens
-        object_token, written_values = _split_tokens(parameter_tokens)
+        object_token = ""
+        pairs: list[tuple[str, str]] = []
+        for token in parameter_tokens:
+            if token.type == "ATTRIBUTES":
+                pairs += _ATTRIBUTE.findall(token)
+            elif token.type == "FLAG":
+                pairs.append((token, ""))
+            else:
+                object_token = token
+        # For example, {"CLUSTER": "(C)", "REPLACE": ""}.
+        written_values = {key.upper(): text for key, text in pairs}
         object_type, _, name_and_parenthesis = object_token.partition("(")
         kind, subtype = OBJECTS[object_type.strip().upper()]
         # `_USED` has the attributes that clwl interprets. The others are only stored, in `kept`.
@@ -200,38 +210,14 @@ class _ToCommand(Transformer[Token, Command]):
             attributes,
             replace="REPLACE" in written_values,
             others=frozenset(written_values.keys() - used_keywords),
-            bare=_bare_keywords(written_values),
+            # Interpreted attributes, passwords and words that MQ does not have need a value.
+            bare=frozenset(
+                word
+                for word, text in written_values.items()
+                if not text and (word in _USED or word in SECRETS or word not in EVERY_KEYWORD)
+            ),
             kept=values.uninterpreted_from_command(kind, stated_type, written_values),
         )
-
-
-def _split_tokens(tokens: Sequence[Token]) -> tuple[str, Attributes]:
-    """Return a command's object, such as `QLOCAL(A)`, and its values as written, by keyword.
-
-    For example, `CLUSTER(C) REPLACE` gives {"CLUSTER": "(C)", "REPLACE": ""}.
-    """
-    object_token = ""
-    pairs: list[tuple[str, str]] = []
-    for token in tokens:
-        if token.type == "ATTRIBUTES":
-            pairs += _ATTRIBUTE.findall(token)
-        elif token.type == "FLAG":
-            pairs.append((token, ""))
-        else:
-            object_token = token
-    return object_token, {key.upper(): text for key, text in pairs}
-
-
-def _bare_keywords(written_values: Attributes) -> frozenset[str]:
-    """Return the keywords whose lack of a value is a mistake, unlike for a flag such as REPLACE.
-
-    These are interpreted attributes, passwords, and words that MQ does not have.
-    """
-    return frozenset(
-        word
-        for word, text in written_values.items()
-        if not text and (word in _USED or word in SECRETS or word not in EVERY_KEYWORD)
-    )
 
 
 def _stored_value(key: str, text: str) -> str:
@@ -349,7 +335,11 @@ def parse_command(text: str, *, lenient: bool = False) -> Command:
             "not a valid MQSC command: no object name. Add the name in parentheses, as in "
             "QLOCAL(ORDERS)"
         )
-    if _hides_a_secret(command):
+    # A password would be stored unmasked if its keyword has lost its parentheses, or if the whole
+    # attribute has ended up inside another attribute's value, which then has a parenthesis.
+    if any(map(is_secret, command.bare)) or any(
+        "(" in value and without_passwords(value) != value for value in command.attributes.values()
+    ):
         raise StatementError(f"not a valid MQSC command near '{without_passwords(text)[-30:]}'")
     _check_keywords(command, lenient=lenient)
     return command
@@ -374,18 +364,6 @@ def _syntax_error_reason(text: str, error: UnexpectedInput) -> str:
     start = len(without_passwords(text[:position])) if isinstance(position, int) else len(masked)
     near = masked[start:][:30] or masked[-30:]
     return f"not a valid MQSC command near '{near}'"
-
-
-def _hides_a_secret(command: Command) -> bool:
-    """Return whether a typing error has put a password where it would be stored unmasked.
-
-    That happens if a password's keyword has lost its parentheses, or if the whole attribute has
-    ended up inside another attribute's value.
-    """
-    # Only a value with a parenthesis can have a whole attribute inside it.
-    return any(map(is_secret, command.bare)) or any(
-        "(" in text and without_passwords(text) != text for text in command.attributes.values()
-    )
 
 
 def _parse_dumped_define(text: str) -> Command | None:

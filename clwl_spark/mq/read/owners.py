@@ -44,29 +44,24 @@ def confirmed_names(
 
     `scripts` are the files that name no queue manager, and `others` are the remaining files.
     """
-    evidence = _NameEvidence(scripts.values(), others)
-    names = {file: evidence.qmgr_of(PurePath(file), script) for file, script in scripts.items()}
-    return without_empty(names)
+    objects = _all_objects([*scripts.values(), *others])
+    # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
+    known = (_values_of(objects, "RQMNAME") - _names_of_type(objects, "QREMOTE")) | all_qmgrs(
+        others
+    )
+    clusters = _values_of(objects, "CLUSTER")
+    # Channel name -> its number of definitions. Two suggest that the files have both ends.
+    channel_ends = Counter(
+        channel.name for channel in with_subtype(objects, *MESSAGE_CHANNEL_TYPES)
+    )
+    memberships = [
+        {each.attributes.get("CLUSTER", "") for each in with_subtype(defined, "CLUSRCVR")}
+        for defined in map(file_objects, scripts.values())
+    ]
+    shared = {cluster for cluster, count in Counter(chain(*memberships)).items() if count > 1}
+    are_all_members = all(own & shared for own in memberships)
 
-
-class _NameEvidence:
-    """What all files together show about the names that scripts could be named after."""
-
-    def __init__(self, scripts: Collection[FileReading], others: Sequence[FileReading]) -> None:
-        objects = _all_objects([*scripts, *others])
-        # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
-        aliases = _names_of_type(objects, "QREMOTE")
-        self.referenced = _values_of(objects, "RQMNAME") - aliases
-        # `others` are the files whose queue managers are already known.
-        self.referenced |= all_qmgrs(others)
-        self.clusters = _values_of(objects, "CLUSTER")
-        # Channel name -> its number of definitions. Two suggest that the files have both ends.
-        self.channel_ends = Counter(
-            channel.name for channel in with_subtype(objects, *MESSAGE_CHANNEL_TYPES)
-        )
-        self.are_all_members = _each_shares_a_cluster(scripts)
-
-    def qmgr_of(self, path: PurePath, script: FileReading) -> str:
+    def qmgr_of(path: PurePath, script: FileReading) -> str:
         """Return the queue manager that a script is named after, or ''.
 
         QM1.mqsc is for QM1 if its channels have QM1 in their names, or other definitions or files
@@ -77,22 +72,23 @@ class _NameEvidence:
         channel_names = " ".join(
             definition.name
             for definition in defined
-            if definition.subtype == "CLUSRCVR" or self.channel_ends[definition.name] > 1
+            if definition.subtype == "CLUSRCVR" or channel_ends[definition.name] > 1
         )
         # A script named after the destination of its remote queues is not the destination's.
         remote_queues = [definition for definition in defined if definition.attributes.get("RNAME")]
-        referenced = self.referenced - _values_of(remote_queues, "RQMNAME")
-        is_member_name = self.are_all_members and path.stem.isupper()
+        referenced = known - _values_of(remote_queues, "RQMNAME")
+        is_member_name = are_all_members and path.stem.isupper()
         for name in (path.stem, path.stem.upper()):
             # A script that is named after a cluster says nothing about its queue manager.
-            if not QMGR_NAME.fullmatch(name) or name in self.clusters:
+            if not QMGR_NAME.fullmatch(name) or name in clusters:
                 continue
             if _is_word_of(name, channel_names) or name in referenced or is_member_name:
                 return name
-
         # The name may be only one word of the file's name, as in QM1_queues.mqsc.
         name = name_in_channels(defined)
         return name if name in referenced and name.upper() in file_name_words(path) else ""
+
+    return without_empty({file: qmgr_of(PurePath(file), scripts[file]) for file in scripts})
 
 
 def _all_objects(readings: Iterable[FileReading]) -> list[Definition]:
@@ -109,16 +105,6 @@ def _addressed_qmgrs(objects: Iterable[Definition]) -> set[str]:
 
 def _names_of_type(objects: Iterable[Definition], *subtypes: str) -> set[str]:
     return set(by_name(with_subtype(objects, *subtypes)))
-
-
-def _each_shares_a_cluster(scripts: Iterable[FileReading]) -> bool:
-    clusters_by_script = [
-        {each.attributes.get("CLUSTER", "") for each in with_subtype(objects, "CLUSRCVR")}
-        for objects in map(file_objects, scripts)
-    ]
-    member_count = Counter(chain(*clusters_by_script))
-    shared = {cluster for cluster, members in member_count.items() if members > 1}
-    return all(clusters & shared for clusters in clusters_by_script)
 
 
 def unconfirmed_names(readings: Sequence[FileReading]) -> set[str]:
@@ -345,7 +331,15 @@ class Owners:
 
         names: set[str] = set()
         for reading in self.readings:
-            names |= _qmgrs_reached_through(receivers, file_objects(self.trial(reading)))
+            objects = file_objects(self.trial(reading))
+            senders = [end for end in objects if end.kind == "channel" and end.name in receivers]
+            xmitqs = _values_of(senders, "XMITQ")
+            names |= {
+                qmgr
+                for definition in objects
+                for qmgr in _addressed_qmgrs([definition])
+                if _xmitq_to(qmgr, definition) in xmitqs
+            }
         # A name that this script defines is an alias or a transmission queue here. Its messages
         # only pass through, so it is not this queue manager's own name.
         return only_name(names - by_name(defined).keys())
@@ -419,35 +413,28 @@ class Owners:
         qmgrs_by_folder = self._resources_by_folder()
         if not qmgrs_by_folder:  # Parsing the scripts again would be wasted work.
             return {}
-        by_folder = group_by(
-            self._unshared_scripts(), lambda script: PurePath(script.source).parent
-        )
-
-        owners: dict[str, Owner] = {}
-        for folder, (name, *other_names) in qmgrs_by_folder.items():
-            is_only_resource = name and not other_names
-            folder_scripts = {script.source: script for script in by_folder.get(folder, ())}
-            if is_only_resource and self._could_belong_to(folder_scripts, name):
-                owners |= dict.fromkeys(folder_scripts, Owner((name,), OwnerEvidence.RESOURCE))
-        return owners
-
-    def _unshared_scripts(self) -> list[FileReading]:
-        """Return the scripts without a queue manager that cannot belong to a uniform cluster.
-
-        The others are left for `apply_to_members`. They are in a folder with an AutoCluster stanza,
-        or use a variable such as +QMNAME+ while some file has that stanza.
-        """
+        # Scripts that may belong to a uniform cluster are left for `apply_to_members`. They are in
+        # a folder with an AutoCluster stanza, or use a variable while some file has that stanza.
         uniform_folders = {
             PurePath(reading.source).parent
             for reading in self.readings
             if reading.ini and reading.ini.cluster
         }
-        return [
-            script
-            for script in self._nameless_scripts().values()
-            if PurePath(script.source).parent not in uniform_folders
-            and not (uniform_folders and INSERT.search(script.script))
-        ]
+        by_folder: dict[PurePath, dict[str, FileReading]] = {}
+        for file, script in self._nameless_scripts().items():
+            folder = PurePath(file).parent
+            if not (
+                folder in uniform_folders or (uniform_folders and INSERT.search(script.script))
+            ):
+                by_folder.setdefault(folder, {})[file] = script
+
+        owners: dict[str, Owner] = {}
+        for folder, (name, *other_names) in qmgrs_by_folder.items():
+            is_only_resource = name and not other_names
+            folder_scripts = by_folder.get(folder, {})
+            if is_only_resource and self._could_belong_to(folder_scripts, name):
+                owners |= dict.fromkeys(folder_scripts, Owner((name,), OwnerEvidence.RESOURCE))
+        return owners
 
     def _resources_by_folder(self) -> dict[PurePath, set[str]]:
         """Return the names of each folder's QueueManager resources; '' for an unreadable name."""
@@ -561,7 +548,14 @@ class Owners:
         # A QREMOTE without an RNAME is a queue manager alias.
         remote_queues = with_subtype(_all_objects(self.readings), "QREMOTE")
         known |= {queue.name for queue in remote_queues if not queue.attributes.get("RNAME")}
-        outbound_xmitqs = _outbound_xmitqs(objects)
+        # An XMITQ leads out of these files, unless they define the receiver of its channel.
+        receivers = _names_of_type(_all_objects(self.readings), "RCVR", "RQSTR")
+        outbound_xmitqs = {(qmgr, queue.name) for qmgr, queue in objects if _is_xmitq(queue)}
+        outbound_xmitqs -= {
+            (qmgr, sender.attributes.get("XMITQ"))
+            for qmgr, sender in objects
+            if sender.name in receivers
+        }
         return any(
             name not in known and (qmgr, _xmitq_to(name, definition)) not in outbound_xmitqs
             for qmgr, definition in objects
@@ -576,34 +570,6 @@ def _is_xmitq(definition: Definition) -> bool:
 def _xmitq_to(destination: str, definition: Definition) -> str:
     """Return a definition's XMITQ. Without one, MQ uses the queue named after the destination."""
     return definition.attributes.get("XMITQ") or destination
-
-
-def _outbound_xmitqs(objects: Sequence[tuple[str, Definition]]) -> set[tuple[str, str]]:
-    """Return (queue manager, name) of each XMITQ that leads out of these files.
-
-    That is so unless the files define the receiver of its channel. `objects` are the definitions of
-    all files, each with its queue manager.
-    """
-    receivers = _names_of_type([definition for _, definition in objects], "RCVR", "RQSTR")
-    xmitqs = {(qmgr, definition.name) for qmgr, definition in objects if _is_xmitq(definition)}
-    # A sender has the same name as its receiver. Remove the XMITQs of the senders that have one.
-    return xmitqs - {
-        (qmgr, definition.attributes.get("XMITQ"))
-        for qmgr, definition in objects
-        if definition.name in receivers
-    }
-
-
-def _qmgrs_reached_through(channels: Collection[str], objects: Sequence[Definition]) -> set[str]:
-    """Return the RQMNAMEs and DESTQMGRs in one file whose messages leave by the named channels."""
-    senders = [end for end in objects if end.kind == "channel" and end.name in channels]
-    xmitqs = _values_of(senders, "XMITQ")
-    return {
-        qmgr
-        for definition in objects
-        for qmgr in _addressed_qmgrs([definition])
-        if _xmitq_to(qmgr, definition) in xmitqs
-    }
 
 
 def _owner_by_mounts(
@@ -633,12 +599,11 @@ def _owner_by_mounts(
         return Owner(distinct, OwnerEvidence.MOUNT) if distinct else None
     if not all(users_by_part.values()):  # A part that nobody mounts could be for any of them.
         return None
-    hidden = {qmgr: _unmounted_lines(qmgr, users_by_part) for qmgr in distinct}
+    hidden = {
+        qmgr: {line for part, users in users_by_part.items() if qmgr not in users for line in part}
+        for qmgr in distinct
+    }
     return Owner(distinct, OwnerEvidence.MOUNT, hidden=hidden)
-
-
-def _unmounted_lines(qmgr: str, users_by_part: Mapping[range, Sequence[str]]) -> set[int]:
-    return {line for part, users in users_by_part.items() if qmgr not in users for line in part}
 
 
 def _item_users(item: Item, mounts: Sequence[tuple[str, Mount]]) -> list[str]:

@@ -146,27 +146,18 @@ def resource_objects(
             attributes.update({f"{prefix}DATE": date, f"{prefix}TIME": time[:8].replace(":", ".")})
         elif keyword:
             attributes[keyword] = _to_mqsc_value(keyword, value)
-    if kind != "channel" or attributes.get("CHLTYPE") in STORED_CHANNEL_TYPES:
-        yield DisplayObject(line, kind, attributes)
-        yield from _channel_instances(item, attributes, line)
+    if kind == "channel" and attributes.get("CHLTYPE") not in STORED_CHANNEL_TYPES:
+        return
+    yield DisplayObject(line, kind, attributes)
 
-
-def _channel_instances(
-    item: Mapping[str, object], channel: Attributes, line: int
-) -> Iterator[DisplayObject]:
-    """Yield a status object for each current instance of a channel resource.
-
-    `item` is the REST resource, and `channel` has its attributes in MQSC form. A resource of
-    another type has no instances.
-    """
-    instances = item.get("currentStatus")
+    instances = item.get("currentStatus")  # Only a channel has them.
     for instance in instances if isinstance(instances, list) else []:
         fields = dict(_flatten(json_object(instance)))
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
-        attributes = {key: channel.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
-        attributes |= {"STATUS": str(state).upper(), "RQMNAME": str(partner).strip()}
-        yield DisplayObject(line, "status", attributes)
+        status = {key: attributes.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
+        status |= {"STATUS": str(state).upper(), "RQMNAME": str(partner).strip()}
+        yield DisplayObject(line, "status", status)
 
 
 def _flatten(item: Mapping[str, object], before: str = "") -> Iterator[tuple[str, object]]:
@@ -478,9 +469,10 @@ def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
 
 def _object_events(item: dict[str, Any], list_name: str, line: int) -> Iterator[Event]:
     """Yield the events of a JSON object by what it is. `list_name` is the list that it was in."""
+    has_collector_keys = GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
     if _LOGGED in item:  # An entry of MQ's error log in JSON format.
         yield SkippedOutput(line, ERROR_LOG)
-    elif _is_collector_record(item):
+    elif has_collector_keys and isinstance(item.get("qmgr"), str):
         yield from _collector_events(item, line)
     elif requested_kind(rest_request_as_mqsc(item)) is not None:  # A request for a DISPLAY.
         yield ScriptCommand(line, rest_request_as_mqsc(item), "DISPLAY")
@@ -494,11 +486,6 @@ def _object_events(item: dict[str, Any], list_name: str, line: int) -> Iterator[
         yield EmbeddedOutput(line, "\n".join(map(str, item["text"])))
     else:
         yield from _displayed_objects(item, line)
-
-
-def _is_collector_record(item: Mapping[str, object]) -> bool:
-    has_its_keys = GAP in item or FAILED in item or item.keys() == {"qmgr", "command"}
-    return has_its_keys and isinstance(item.get("qmgr"), str)
 
 
 def _collector_events(record: Mapping[str, object], line: int) -> Iterator[Event]:
@@ -549,19 +536,6 @@ def _command_failure(item: Mapping[str, object], line: int) -> CommandFailure:
     return CommandFailure(line, f"{text} (reason {reason})" if reason > 0 else text, reason)
 
 
-def _attributes_by_object(parameters: dict[str, Any]) -> Iterator[Attributes]:
-    """Yield the MQSC attributes of each object in a reply, which normally has just one.
-
-    If the reply has a list of "objects", its other parameters apply to every one of them.
-    """
-    parts = parameters.get("objects")
-    if not isinstance(parts, list):
-        yield _to_attributes(parameters)
-        return
-    for part in parts:
-        yield _to_attributes(parameters | json_object(part))
-
-
 def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]:
     """Yield the objects in a reply such as {"parameters": {"queue": "A", "type": "QLOCAL"}}.
 
@@ -574,7 +548,10 @@ def _displayed_objects(item: Mapping[str, object], line: int) -> Iterator[Event]
     parameters = item.get("parameters", item)
     if not isinstance(parameters, dict):
         return
-    for attributes in _attributes_by_object(parameters):
+    # A reply normally has one object. With a list of them, its other parameters apply to each.
+    parts = parameters.get("objects")
+    for part in parts if isinstance(parts, list) else [{}]:
+        attributes = _to_attributes(parameters | json_object(part))
         kind = _kind_from_keys(attributes)
         if kind is not None:
             yield DisplayObject(line, kind, attributes)

@@ -340,7 +340,18 @@ def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[So
     altered_at = values.alteration_time(displayed.attributes, "CLUS", "ALT")
     for table, row in build(displayed.attributes, observer):
         stamp = "" if table in _STATUS_TABLES else altered_at
-        columns = _displayed_columns(table, row, displayed.attributes)
+        # The cluster, the older QMIDs and the identifying columns are always known.
+        stated = {"cluster", "other_qmids"} | values.NAMES
+        stated |= values.stated_columns(table, displayed.attributes)
+        if row.get("qtype") is None:
+            stated.discard("qtype")
+        # In these tables, a null means unknown even if its keyword was displayed.
+        if table in _STATUS_TABLES or table == "queue_managers":
+            stated &= without_nulls(row).keys()
+        # DISPLAY QCLUSTER does not show RNAME, but `_cluster_queue_rows` may have derived it.
+        elif row.get("rname") is not None:
+            stated.add("rname")
+        columns = values.intern_columns(frozenset(stated & row.keys()))
         # Only another queue manager's cluster objects are marked as coming from a filtered DISPLAY.
         filtered = displayed.filtered if "cluster" in row and row["qmgr"] != observer else ""
         yield SourcedRow(
@@ -348,27 +359,15 @@ def view_rows(displayed: DisplayObject, observer: str, file: str) -> Iterator[So
         )
 
 
-def _displayed_columns(
-    table: str, row: Mapping[str, object], attributes: Attributes
-) -> frozenset[str]:
-    # The cluster, the older QMIDs and the identifying columns (`values.NAMES`) are always known.
-    columns = {"cluster", "other_qmids"} | values.NAMES | values.stated_columns(table, attributes)
-    if row.get("qtype") is None:
-        columns.discard("qtype")
-    # In these tables, a null means unknown even if its keyword was displayed.
-    if table in _STATUS_TABLES or table == "queue_managers":
-        columns &= without_nulls(row).keys()
-    # DISPLAY QCLUSTER does not show RNAME, but `_cluster_queue_rows` may have derived it.
-    elif row.get("rname") is not None:
-        columns.add("rname")
-    return values.intern_columns(frozenset(columns & row.keys()))
-
-
 def _clusqmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
     qmgr = attributes.get("CLUSQMGR", "")
     # MQ uses such a name until a manually defined CLUSSDR has reached its queue manager.
     if qmgr.startswith(TEMPORARY_NAMES):
-        yield from _temporary_qmgr_rows(attributes, observer)
+        status = _status_columns(attributes)
+        if status["status"]:
+            channel = values.check_name("channel_status", "channel", attributes.get("CHANNEL", ""))
+            names = {"qmgr": observer, "channel": channel, "chltype": "CLUSSDR"}
+            yield "channel_status", {**names, "remote_qmgr": qmgr, **status}
         return
     table = "cluster_channels"
     keys: dict[str, object] = {
@@ -392,16 +391,6 @@ def _clusqmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
     if is_other_member and status["status"]:
         sender = {"qmgr": observer, "channel": keys["channel"], "chltype": "CLUSSDR"}
         yield "channel_status", {**sender, "remote_qmgr": qmgr, **status}
-
-
-def _temporary_qmgr_rows(attributes: Attributes, observer: str) -> BuiltRows:
-    """Yield the status of a CLUSSDR that has never reached its queue manager."""
-    table = "channel_status"
-    status = _status_columns(attributes)
-    if status["status"]:
-        channel = values.check_name(table, "channel", attributes.get("CHANNEL", ""))
-        keys = {"qmgr": observer, "channel": channel, "chltype": "CLUSSDR"}
-        yield table, {**keys, "remote_qmgr": attributes["CLUSQMGR"], **status}
 
 
 def _status_columns(attributes: Attributes, table: str = "channel_status") -> dict[str, object]:

@@ -142,7 +142,14 @@ def _runmqsc_pipelines(tokens: Sequence[str]) -> list[tuple[str, str]]:
     for stages in _split_pipelines(tokens):
         if not any("runmqsc" in word for stage in stages for word in stage):
             continue
-        mqsc, command = _input_and_command(stages)
+        first_stage, *later_stages = stages
+        if "<<<" in first_stage[:-1]:
+            at = first_stage.index("<<<")
+            mqsc = first_stage[at + 1]
+            command = first_stage[:at] + first_stage[at + 2 :]
+        else:
+            mqsc = _echo_output(first_stage)
+            command = next(iter(later_stages), [])
         # The lexer splits a redirection such as 2>&1 after the digit, so join that again.
         call = _CALL.search(re.sub(r" (\d) >", r" \1>", " ".join(command)))
         # With -v, runmqsc only checks the syntax.
@@ -163,18 +170,6 @@ def _split_pipelines(tokens: Sequence[str]) -> list[list[list[str]]]:
         else:
             stages[-1].append(word)
     return pipelines
-
-
-def _input_and_command(stages: Sequence[list[str]]) -> tuple[str, list[str]]:
-    """Return the text that a shell pipeline feeds to a command, and that command's words.
-
-    Both `echo TEXT | runmqsc QM1` and `runmqsc QM1 <<< TEXT` give (TEXT, ["runmqsc", "QM1"]).
-    """
-    first_stage, *later_stages = stages
-    if "<<<" in first_stage[:-1]:
-        at = first_stage.index("<<<")
-        return first_stage[at + 1], first_stage[:at] + first_stage[at + 2 :]
-    return _echo_output(first_stage), next(iter(later_stages), [])
 
 
 def _echo_output(tokens: Sequence[str]) -> str:
@@ -346,7 +341,11 @@ def _scan_by_format(text: str) -> Iterable[Event]:
         return json_events
     unfolded = unfold_yaml_scalars(text)
     if not unfolded:
-        return _scan_lines(_significant_lines(text))
+        lines = text.split("\n")
+        # Cut z/OS sequence numbers (columns 73-80) if all lines have them.
+        if all(_NUMBERED.match(line) for line in lines if line.strip()):
+            lines = [line[:72] for line in lines]
+        return _scan_lines(lines)
     # Unfolding adds lines, so each event's line is mapped back to the one in the file.
     lines, numbers = unfolded
     return [replace(event, line=numbers[event.line - 1]) for event in _scan_lines(lines)]
@@ -383,14 +382,6 @@ def _binary_file_reason(text: str) -> str:
     return (
         "the file contains binary data; if it is EBCDIC text, specify its code page with --encoding"
     )
-
-
-def _significant_lines(text: str) -> list[str]:
-    """Split a text into lines, cutting z/OS sequence numbers (columns 73-80) if all have them."""
-    lines = text.split("\n")
-    if all(_NUMBERED.match(line) for line in lines if line.strip()):
-        return [line[:72] for line in lines]
-    return lines
 
 
 def _scan_lines(lines: Lines) -> Iterator[Event]:
@@ -558,7 +549,12 @@ def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
 def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
     line = lines[index]
     verb = match["verb"].upper().removesuffix(";")
-    if not _is_command(verb, line):
+    # Prose can begin with a verb too. END, QUIT and EXIT must stand alone on their line.
+    if verb in ENDS:
+        is_command = line.strip().rstrip(";").isalpha()
+    else:
+        is_command = (verb in VERBS or verb in OTHER_VERBS) and bool(_COMMAND.match(line))
+    if not is_command:
         message = display.MESSAGE.match(line)
         return _read_zos_message(lines, index, message) if message else _read_unknown(lines, index)
     joined = join_continuation_lines(lines, index, line.lstrip())
@@ -573,14 +569,6 @@ def _read_command(lines: Lines, index: int, match: Match) -> ScanResult:
         reason = "this text follows a semicolon, so MQ ignores it; move it to its own line"
         events.append(UnreadableText(index + 1, after_semicolon, reason))
     return events, joined.next_index
-
-
-def _is_command(verb: str, line: str) -> bool:
-    """Return whether a line starts an MQSC command, and is not prose that begins with a verb."""
-    # END, QUIT and EXIT must stand alone on their line.
-    if verb in ENDS:
-        return line.strip().rstrip(";").isalpha()
-    return (verb in VERBS or verb in OTHER_VERBS) and bool(_COMMAND.match(line))
 
 
 def _read_amq_message(lines: Lines, index: int, match: Match) -> ScanResult:

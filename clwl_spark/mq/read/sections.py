@@ -6,7 +6,7 @@ Source: CONTRACT, 1, 6 and 8.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain
+from itertools import chain, takewhile
 from typing import Final, TypeGuard
 
 from clwl_spark.errors import IngestError
@@ -103,14 +103,10 @@ def _section_names(sections: Sequence[Section], observer: str | None) -> list[st
     if observer and (not stated or is_one_variable):
         names = [""] * len(names)
         # It also overrides names from shell lines, unless those show several queue managers.
-        if not _opens_several_qmgrs(sections):
+        hints = {section.hint for section in sections} - {""}
+        if len(hints) <= 1 or not any(section.follows_end for section in sections):
             return names
     return [name or section.hint for name, section in zip(names, sections, strict=True)]
-
-
-def _opens_several_qmgrs(sections: Sequence[Section]) -> bool:
-    hints = {section.hint for section in sections} - {""}
-    return len(hints) > 1 and any(section.follows_end for section in sections)
 
 
 def _may_give_rows(section: Section) -> bool:
@@ -365,8 +361,8 @@ def read_sections(
     return assigned, [*unreadable, *rejects, *bad_types]
 
 
-def _is_end(command: ScriptCommand) -> bool:
-    return command.verb.rstrip(";") in ENDS
+def _is_end(event: Event) -> bool:
+    return isinstance(event, ScriptCommand) and event.verb.rstrip(";") in ENDS
 
 
 def _restarts_runmqsc(section: Section) -> bool:
@@ -456,45 +452,26 @@ def _without_prose(events: Sequence[Event], source: str) -> tuple[list[Section],
     cleaned: list[Section] = []
     rejects: list[Reject] = []
     for section in sections:
-        # runmqsc echoes each typed command, so the typed copy is dropped.
-        unechoed = _typed_commands(section) if has_echoes else []
-        dropped = {script.line for script in unechoed}
+        # Commands that were typed in a session, or are quoted in prose, are dropped. Those in a
+        # dump, a here-document or a plain script count without an echo.
+        is_prose = not section.origin and has_event(section.events, OtherLine, QmgrHint)
+        typed = []
+        if has_echoes and (section.origin == "session" or is_prose):
+            typed = [each for each in of_type(section.events, ScriptCommand) if not each.number]
+        dropped = {script.line for script in typed}
         kept = tuple(event for event in section.events if event.line not in dropped)
         cleaned.append(replace(section, events=kept))
-        rejects.extend(_reject_commands_in_prose(section, unechoed, source))
+
+        if is_prose and (commands := [each for each in typed if is_mqsc_command(each.text)]):
+            reason = (
+                f"{len(commands)} command(s) were ignored because they are mixed with other text "
+                "outside a runmqsc session. To apply them, put them in a file of their own"
+            )
+            first = commands[0]
+            rejects.append(Reject(source, first.line, first.text[:MAX_REJECT_TEXT], reason))
         if section.origin in ("here", "dump"):  # A here-document or a dump holds only MQSC.
             rejects.extend(reject_unknown_lines(section.events, source))
     return cleaned, rejects
-
-
-def _typed_commands(section: Section) -> list[ScriptCommand]:
-    """Return the commands in a section of a transcript that are not runmqsc's echoes.
-
-    These were typed in a session, or are quoted in prose, so the caller drops them. The list is
-    empty for a dump, a here-document or a plain script, whose commands count without an echo.
-    """
-    is_prose = not section.origin and has_event(section.events, OtherLine, QmgrHint)
-    if section.origin != "session" and not is_prose:
-        return []
-    return [script for script in of_type(section.events, ScriptCommand) if not script.number]
-
-
-def _reject_commands_in_prose(
-    section: Section, typed: Sequence[ScriptCommand], source: str
-) -> list[Reject]:
-    """Return one reject for MQSC commands that are among other text, outside a runmqsc session.
-
-    `typed` are the section's commands that runmqsc did not echo. A section with an `origin` is a
-    session or a dump, and gets no reject.
-    """
-    commands = [script for script in typed if is_mqsc_command(script.text)]
-    if section.origin or not commands:
-        return []
-    reason = (
-        f"{len(commands)} command(s) were ignored because they are mixed with other text outside "
-        "a runmqsc session. To apply them, put them in a file of their own"
-    )
-    return [Reject(source, commands[0].line, commands[0].text[:MAX_REJECT_TEXT], reason)]
 
 
 def _cut_after_end(
@@ -511,19 +488,13 @@ def _cut_after_end(
         if ended and not _restarts_runmqsc(section):
             dropped_events += section.events
             continue
-        kept, from_end = _split_at_end(section.events)
+        kept = tuple(takewhile(lambda event: not _is_end(event), section.events))
+        from_end = section.events[len(kept) :]
         trimmed.append(replace(section, events=kept))
         dropped_events += from_end
         # An echoed END ends only its own section. One in a script also covers later ones.
         ended = bool(from_end) and not _is_echo(from_end[0])
     return trimmed, list(filter(_is_change_or_object, dropped_events))
-
-
-def _split_at_end(events: tuple[Event, ...]) -> tuple[tuple[Event, ...], tuple[Event, ...]]:
-    for index, event in enumerate(events):
-        if isinstance(event, ScriptCommand) and _is_end(event):
-            return events[:index], events[index:]
-    return events, ()
 
 
 def _is_change_or_object(event: Event) -> TypeGuard[ScriptCommand | DisplayObject]:

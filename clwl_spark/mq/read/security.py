@@ -326,7 +326,10 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
     # Rule name -> the rule, and the file that set it.
     rules: dict[str, tuple[RuleChange, str]] = {}
     for state in states:
-        if _lists_all_rules(state):  # Drop the base snapshot's rules, which have line 0.
+        # A file that lists all rules replaces the base snapshot's, which have line 0. A dump counts
+        # only if it has a rule, because dmpmqcfg can be told to export objects without rules.
+        subjects = ["CHLAUTH", DUMP] if state.rules else ["CHLAUTH"]
+        if any(capture and capture.whole for capture in map(state.captured.get, subjects)):
             rules = {name: (rule, source) for name, (rule, source) in rules.items() if rule.line}
         for change in state.rules:
             _update_rules(rules, change, state.source)
@@ -340,16 +343,6 @@ def rule_rows(states: Sequence[FileState]) -> Iterator[SourcedRow]:
             "whole": True,
         }
         yield SourcedRow(values.DEFINITIONS_TABLE, row, source, rule.line)
-
-
-def _lists_all_rules(state: FileState) -> bool:
-    """Return whether a file lists all CHLAUTH rules, so that it replaces the stored ones.
-
-    An unfiltered DISPLAY CHLAUTH does. A complete dump counts only if it has at least one rule,
-    because dmpmqcfg can be told to export objects without rules.
-    """
-    subjects = ["CHLAUTH", DUMP] if state.rules else ["CHLAUTH"]
-    return any(capture and capture.whole for capture in map(state.captured.get, subjects))
 
 
 def _update_rules(

@@ -231,10 +231,19 @@ def _apply_deferred_define(
     if like and not owners:
         raise _undefined_object_error(f"LIKE({like})", command.kind)
     # Without LIKE, or with a LIKE object in this file, nothing is needed from another file.
-    if like and owners[-1] is not state:
-        _define_like(state, owners[-1], command, script)
-    else:
+    if not like or owners[-1] is state:
         _apply_parsed(state, command, script, dump=False)
+        return
+    key = (command.kind, like)
+    own_version = state.objects.get(key)
+    # Copy the LIKE object into this file, where the DEFINE looks for it. It is marked as implied,
+    # because this file does not define it. If the file has its own version, restore that later.
+    state.objects[key] = replace(owners[-1].objects[key], implied=True)
+    try:
+        _apply_parsed(state, command, script, dump=False)
+    finally:
+        if own_version is not None:
+            state.objects[key] = own_version
 
 
 def _undefined_object_error(what: str, kind: str) -> StatementError:
@@ -247,36 +256,6 @@ def _undefined_object_error(what: str, kind: str) -> StatementError:
     return StatementError(reason)
 
 
-def _define_like(
-    state: FileState, owner: FileState, command: Command, script: ScriptCommand
-) -> None:
-    key = (command.kind, command.attributes["LIKE"])
-    own_version = state.objects.get(key)
-    # Copy the LIKE object into this file, where the DEFINE looks for it. It is marked as implied,
-    # because this file does not define it. If the file has its own version, restore that later.
-    state.objects[key] = replace(owner.objects[key], implied=True)
-    try:
-        _apply_parsed(state, command, script, dump=False)
-    finally:
-        if own_version is not None:
-            state.objects[key] = own_version
-
-
-def _check_inserts_filled(text: str) -> None:
-    # A description may mention a variable without needing its value.
-    insert = _INSERT.search(_DESCRIPTION.sub("", text)) if "+" in text else None
-    if not insert:
-        return
-    stanza = "AutoCluster" if insert[0] == "+AUTOCL+" else "Variables"
-    reason = (
-        f"the variable {insert[0]} has no value; ingest the script together with the ini file "
-        f"whose {stanza} stanza sets it"
-    )
-    if insert[0] in ("+AUTOCL+", "+CONNAME+"):
-        reason += ", or name the members with --member"
-    raise StatementError(reason)
-
-
 def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
     """Parse a command as the queue manager of `state` would run it, with +QMNAME+ filled in.
 
@@ -285,7 +264,17 @@ def _parse_for_qmgr(state: FileState, script: ScriptCommand) -> Command:
     """
     check_complete(script)
     text = script.text.replace("+QMNAME+", state.qmgr)
-    _check_inserts_filled(text)
+    # A description may mention a variable without needing its value.
+    if "+" in text and (insert := _INSERT.search(_DESCRIPTION.sub("", text))):
+        stanza = "AutoCluster" if insert[0] == "+AUTOCL+" else "Variables"
+        reason = (
+            f"the variable {insert[0]} has no value; ingest the script together with the ini file "
+            f"whose {stanza} stanza sets it"
+        )
+        if insert[0] in ("+AUTOCL+", "+CONNAME+"):
+            reason += ", or name the members with --member"
+        raise StatementError(reason)
+
     command = parse_command(text, lenient=True)
     if text != script.text and command.attributes.get("CHLTYPE", "").upper() == "CLUSSDR":
         # In a CLUSSDR's name, +QMNAME+ stands for the full repository and not for this queue
@@ -310,7 +299,13 @@ def _apply_parsed(state: FileState, command: Command, script: ScriptCommand, *, 
     if command.kind == "qmgr":
         _change_qmgr(state, command, script)
     elif command.verb == "DELETE":
-        _delete(state, command)
+        old = state.objects.get((command.kind, command.name))
+        if old is None:
+            raise _NotDefinedError(command.name)
+        # As in MQ, a DELETE for the wrong type of queue changes nothing. A queue that is known only
+        # from a cluster DISPLAY may be of any type.
+        if not command.subtype or old.subtype in ("", command.subtype):
+            del state.objects[command.kind, command.name]
     else:
         _define_or_alter(state, command, script, dump=dump)
 
@@ -331,19 +326,6 @@ def _change_qmgr(state: FileState, command: Command, script: ScriptCommand) -> N
                 # Remove an earlier entry first, so that the dictionary stays in command order.
                 state.suspensions.pop((word, name), None)
                 state.suspensions[word, name] = (command.verb == "SUSPEND", script.line)
-
-
-def _delete(state: FileState, command: Command) -> None:
-    """Apply an MQSC DELETE to a file's objects. Raise `_NotDefinedError` if the file lacks it.
-
-    A DELETE for the wrong type of queue, such as QALIAS for a QLOCAL, changes nothing, as in MQ.
-    """
-    old = state.objects.get((command.kind, command.name))
-    if old is None:
-        raise _NotDefinedError(command.name)
-    # A queue that is known only from a cluster DISPLAY may be of any type.
-    if not command.subtype or old.subtype in ("", command.subtype):
-        del state.objects[command.kind, command.name]
 
 
 def _define_or_alter(
@@ -369,26 +351,17 @@ def _define_or_alter(
         template, starts_as = _inherited_attributes(state, command.kind, subtype, like)
         new = replace(new, attributes={**template, **attributes}, starts_as=starts_as)
     values.check_clusters(new.attributes)
-    if old is None or _replaces_existing(new, old, command):
+    # On z/OS, a local object takes precedence over the group definition, whichever comes first.
+    if old and _is_master(new, old):
+        return
+    # An object that is known only from an ALTER or from DISPLAY output needs no REPLACE.
+    if old is None or command.replace or old.implied or old.shown or _is_master(old, new):
         state.objects[new.kind, new.name] = new
-    # The object exists and stays. A z/OS group definition may have the same name as a local object,
-    # but any other repeated DEFINE must agree with the first.
-    elif not _is_master(new, old) and (
-        interpreted_attributes(old.attributes) != interpreted_attributes(new.attributes)
-    ):
+    # The object exists and stays, so a repeated DEFINE must agree with the first.
+    elif interpreted_attributes(old.attributes) != interpreted_attributes(new.attributes):
         raise StatementError(
             f"{new.name} is already defined at line {old.line}; add REPLACE to redefine it"
         )
-
-
-def _replaces_existing(new: Definition, old: Definition, command: Command) -> bool:
-    """Return whether a DEFINE replaces the existing definition.
-
-    It does with REPLACE, or if the old object is known only from an ALTER or from DISPLAY output.
-    On z/OS, a local object takes precedence over the group definition, whichever comes first.
-    """
-    gives_way = command.replace or old.implied or old.shown or _is_master(old, new)
-    return gives_way and not _is_master(new, old)
 
 
 def _is_master(one: Definition, other: Definition) -> bool:
@@ -731,9 +704,19 @@ def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
     # DISPLAY QLOCAL can show both a status, such as CURDEPTH, and a definition.
     _add_queue_status(state, record)
     # A record of DISPLAY QSTATUS has nothing more to give, and snapshots omit client channels.
-    if _is_queue_status(record) or record.attributes.get("CHLTYPE") == "CLNTCONN":
+    is_status = (record.kind, record.attributes.get("TYPE")) == ("queue", "QUEUE")
+    if is_status or record.kind == "qstatus" or record.attributes.get("CHLTYPE") == "CLNTCONN":
         return
-    used = replace(record, attributes=_used_attributes(record.attributes))
+
+    attributes = only_keys(record.attributes, values.USED)
+    attributes |= values.normalize_trigger(record.attributes)
+    if "TARGQ" in attributes:  # The older name of TARGET.
+        attributes["TARGET"] = attributes.pop("TARGQ")
+    if "NAMES" in attributes:
+        # DISPLAY prints names without quotes, but their case matters.
+        names = attributes["NAMES"].split(",")
+        attributes["NAMES"] = ",".join(f"'{name.strip()}'" for name in names)
+    used = replace(record, attributes=attributes)
     value = used.attributes.get(values.BACKLOG, "")
     if not values.is_count(value):
         reason = f"{values.BACKLOG}({value}) is not a number{IN_PART}"
@@ -750,19 +733,6 @@ def _add_view_or_definition(state: FileState, record: DisplayObject) -> None:
             values.uninterpreted_from_display(record.kind, subtype, record.attributes)
         )
         _add_local_definition(state, used)
-
-
-def _used_attributes(record: Attributes) -> Attributes:
-    attributes = only_keys(record, values.USED) | values.normalize_trigger(record)
-    # TARGQ is the older name of TARGET.
-    if "TARGQ" in attributes:
-        attributes["TARGET"] = attributes.pop("TARGQ")
-    if "NAMES" in attributes:
-        # DISPLAY prints names without quotes, but their case matters.
-        attributes["NAMES"] = ",".join(
-            f"'{name.strip()}'" for name in attributes["NAMES"].split(",")
-        )
-    return attributes
 
 
 def _note_unknown_attributes(state: FileState, record: DisplayObject) -> None:
@@ -810,16 +780,18 @@ def _add_application_status(state: FileState, record: DisplayObject) -> None:
     state.views.append(replace(record, attributes=attributes))
 
 
-def _is_queue_status(record: DisplayObject) -> bool:
-    return record.kind == "qstatus" or (
-        record.kind == "queue" and record.attributes.get("TYPE") == "QUEUE"
-    )
-
-
 def _add_local_definition(state: FileState, record: DisplayObject) -> None:
     attributes = record.attributes
     kind = record.kind
-    name = state.qmgr if kind == "qmgr" else _displayed_name(kind, attributes)
+    name = state.qmgr
+    if kind != "qmgr":
+        name = next((attributes[key] for key in NAME_KEYS[kind] if attributes.get(key)), "")
+        # A cluster object gets here only if the output lacks CLUSQMGR, so its host is unknown.
+        if not name or attributes.get("TYPE") in ("CLUSTER", "QCLUSTER"):
+            raise StatementError(
+                f"the displayed {kind} has no name, or it is a cluster object without CLUSQMGR. "
+                "Run the DISPLAY command again with ALL"
+            )
     subtype = attributes.get(_SUBTYPE_KEYS.get(kind, ""), "")
     old = state.objects.get((kind, name))
     # On z/OS a group definition is the master of copies; the copy is the object.
@@ -833,18 +805,3 @@ def _add_local_definition(state: FileState, record: DisplayObject) -> None:
     state.objects[kind, name] = Definition(
         kind, subtype, name, known_attributes | attributes, record.line, shown=not is_fully_defined
     )
-
-
-def _displayed_name(kind: str, attributes: Attributes) -> str:
-    """Return a displayed local object's name. Raise `StatementError` if it has none.
-
-    Also raise if its TYPE shows that it is a cluster object. It has then reached this point because
-    the output lacks CLUSQMGR, so its queue manager is unknown.
-    """
-    name = next((attributes[key] for key in NAME_KEYS[kind] if attributes.get(key)), "")
-    if not name or attributes.get("TYPE") in ("CLUSTER", "QCLUSTER"):
-        raise StatementError(
-            f"the displayed {kind} has no name, or it is a cluster object without CLUSQMGR. Run "
-            "the DISPLAY command again with ALL"
-        )
-    return name

@@ -120,21 +120,17 @@ def _misplaced_keywords(command: ParsedCommand) -> Iterator[str]:
 
 
 def _invalid_values(command: ParsedCommand) -> Iterator[str]:
-    yield from _invalid_name(command)
+    name_rule = syntax.NAMES.get(command.kind)
+    # START and STOP also take a generic name, such as TO.*.
+    is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
+    if name_rule and not is_generic and not _VARIABLE.search(command.name):
+        yield from _invalid_value("the name", name_rule, command.name)
     allowed = syntax.parameters(command.verb, command.kind, command.subtype)
     for keyword, text in command.given:
         rule = allowed.get(keyword)
         # A template variable, such as ${NAME}, may stand for any value, so it is not checked.
         if rule is not None and not _VARIABLE.search(text or ""):
             yield from _invalid_parameter(command, keyword, rule, text)
-
-
-def _invalid_name(command: ParsedCommand) -> Iterator[str]:
-    rule = syntax.NAMES.get(command.kind)
-    # START and STOP also take a generic name, such as TO.*.
-    is_generic = command.verb in ("START", "STOP") and command.name.endswith("*")
-    if rule and not is_generic and not _VARIABLE.search(command.name):
-        yield from _invalid_value("the name", rule, command.name)
 
 
 def _invalid_parameter(
@@ -151,16 +147,12 @@ def _invalid_parameter(
     # Only MQ's own objects may leave such a value empty.
     if rule.needs_text and text.strip() in ("", "''") and not _is_system_object(command):
         yield f"{keyword} cannot be empty"
-    if not rule.is_list and _has_misplaced_quote(text):
+    before_quote, quote, _ = text.partition("'")
+    # A quote within nested parentheses, as in the value NAME('a'), is not a mistake.
+    if not rule.is_list and quote and "(" not in before_quote and len(LIST_ITEM.findall(text)) > 1:
         yield f"{keyword} takes one value; check its quotes"
     for item in LIST_ITEM.findall(text) if rule.is_list else [text]:
         yield from _invalid_value(keyword, rule, unquote_value(item))
-
-
-def _has_misplaced_quote(text: str) -> bool:
-    before_quote, quote, _ = text.partition("'")
-    # A quote within nested parentheses, as in the value NAME('a'), is not a mistake.
-    return bool(quote) and "(" not in before_quote and len(LIST_ITEM.findall(text)) > 1
 
 
 def _is_system_object(command: ParsedCommand) -> bool:
@@ -175,18 +167,14 @@ def _invalid_value(what: str, rule: syntax.Parameter, value: str) -> Iterator[st
         is_in_range = _NUMBER.fullmatch(value) and int(value) in rule.numbers
         is_empty_list = rule.is_list and not value
         if not (is_in_range or value.upper() in rule.words or is_empty_list):
-            yield f"{what} must be {_allowed_values(rule)}"
+            span = [f"from {rule.numbers[0]} to {rule.numbers[-1]}"] if rule.numbers else []
+            *others, last = [*span, *rule.words]
+            allowed = f"{', '.join(others)} or {last}" if others else last
+            yield f"{what} must be {allowed}"
     elif 0 < rule.length < len(value):
         yield f"{what} is longer than {rule.length} characters"
     elif rule.is_name and not _NAME.fullmatch(value):
         yield f"{what} can have only letters, digits and ./_%"
-
-
-def _allowed_values(rule: syntax.Parameter) -> str:
-    """Describe the numbers and words that a rule allows, as in "from 0 to 9 or ASPARENT"."""
-    span = [f"from {rule.numbers[0]} to {rule.numbers[-1]}"] if rule.numbers else []
-    *others, last = [*span, *rule.words]
-    return f"{', '.join(others)} or {last}" if others else last
 
 
 def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
@@ -198,7 +186,12 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     # ALTER AUTHINFO can omit its type, and `_required_keywords` covers DEFINE AUTHINFO.
     if type_keyword and verb in _DEFINING and type_keyword not in values and kind != "authinfo":
         yield f"{verb} {command.word} needs {type_keyword}"
-    if not _must_be_complete(command):
+    # A topic or subscription that is replaced keeps its topic string.
+    keeps_topic = kind in ("topic", "sub") and "REPLACE" in values
+    inherits = verb == "ALTER" or "LIKE" in values or keeps_topic
+    # REMOVEALL removes all CHLAUTH rules of a type, so it needs nothing that identifies one.
+    # MQ's own objects have blanks where others need a value, and dumps can leave those out.
+    if inherits or values.get("ACTION") == "REMOVEALL" or _is_system_object(command):
         return
 
     rules = syntax.parameters(command.verb, command.kind, command.subtype)
@@ -212,17 +205,6 @@ def _missing_keywords(command: ParsedCommand) -> Iterator[str]:
     ]
     if lacking:
         yield f"it needs {' and '.join(lacking)}"
-
-
-def _must_be_complete(command: ParsedCommand) -> bool:
-    values = command.values
-    # A topic or subscription that is replaced keeps its topic string.
-    keeps_topic = command.kind in ("topic", "sub") and "REPLACE" in values
-    inherits = command.verb == "ALTER" or "LIKE" in values or keeps_topic
-    # REMOVEALL removes all CHLAUTH rules of a type, so it needs nothing that identifies one.
-    removes_all = values.get("ACTION") == "REMOVEALL"
-    # MQ's own objects have blanks where others need a value, and dumps can leave those out.
-    return not (inherits or removes_all or _is_system_object(command))
 
 
 def _conditional_keywords(command: ParsedCommand) -> Iterator[list[str]]:

@@ -113,8 +113,25 @@ def parse_file(
     # The file has ini settings among text that is not MQSC, so do not reject that text.
     if ini and not (has_commands or reading.states or reading.error):
         return FileReading(source, (), tuple(rejects), ini=ini)
-    reading = replace(reading, rejects=(*rejects, *reading.rejects), ini=ini)
-    return _with_script(reading, text, events, has_commands=has_commands)
+
+    # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
+    is_named = has_event(events, SessionStart, QmgrHint, DisplayObject)
+    has_inserts = any(
+        "+" in script.text and INSERT.search(script.text)
+        for script in of_type(events, ScriptCommand)
+    )
+    if reading.error and has_inserts:
+        reading = replace(reading, error=f"{source}: {_INSERTS_NEED_QMGR}")
+    # A script without a name is parsed again once its queue manager has been inferred. A named
+    # file of a single queue manager is parsed again for each member, if it has variables.
+    keeps_text = (has_inserts and len(reading.states) == 1) if is_named else has_commands
+    return replace(
+        reading,
+        rejects=(*rejects, *reading.rejects),
+        ini=ini,
+        script=text if keeps_text else "",
+        is_named=is_named,
+    )
 
 
 def _with_completeness(events: Iterable[Event]) -> list[Event]:
@@ -123,28 +140,6 @@ def _with_completeness(events: Iterable[Event]) -> list[Event]:
     That record later distinguishes an object that does not exist from one that was not displayed.
     """
     return list(with_captures(mark_complete_displays(events)))
-
-
-def _with_script(
-    reading: FileReading, text: str, events: Sequence[Event], *, has_commands: bool
-) -> FileReading:
-    """Return a reading with `is_named` set, and with the file's text if it may be parsed again.
-
-    A script is parsed again once its queue manager has been inferred. One with variables such as
-    +QMNAME+ is parsed again for each member of a uniform cluster.
-    """
-    # MQ's output and calls of runmqsc show where they came from, unlike a plain script.
-    is_named = has_event(events, SessionStart, QmgrHint, DisplayObject)
-    has_inserts = any(
-        "+" in script.text and INSERT.search(script.text)
-        for script in of_type(events, ScriptCommand)
-    )
-    # A script without a name is always kept. A named file is kept only if it has variables to
-    # fill in, and is for a single queue manager.
-    keeps_text = (has_inserts and len(reading.states) == 1) if is_named else has_commands
-    if reading.error and has_inserts:
-        reading = replace(reading, error=f"{reading.source}: {_INSERTS_NEED_QMGR}")
-    return replace(reading, script=text if keeps_text else "", is_named=is_named)
 
 
 def _read_container_logs(
@@ -175,27 +170,20 @@ def _read_container_logs(
             "each container's log as NAME.log, and use --observer '{stem}'"
         )
         return FileReading(source, (), (), error)
-    return _combined_reading(source, list(readings.values()))
 
-
-def _combined_reading(source: str, parts: Sequence[FileReading]) -> FileReading:
     rejects: list[Reject] = []
     skipped = Counter[str]()
     actions: dict[str, int] = {}
-    for part in parts:
+    for part in readings.values():
         rejects += part.rejects
         skipped += Counter(part.needless)
         actions.update(part.actions)
     # The file counts as skipped only if no container gives a row.
-    if any(part.states and not part.needless for part in parts):
+    if any(part.states and not part.needless for part in readings.values()):
         skipped.clear()
+    states = tuple(all_states(readings.values()))
     return FileReading(
-        source,
-        tuple(all_states(parts)),
-        tuple(rejects),
-        needless=skipped,
-        actions=actions,
-        is_named=True,
+        source, states, tuple(rejects), needless=skipped, actions=actions, is_named=True
     )
 
 

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import PurePath
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.errors import IngestError
 from clwl_spark.mq.read.deployments import (
@@ -127,9 +127,6 @@ class _Cluster:
     def inis_of(self, owner: str) -> list[_File]:
         return [file for file in self.inis if file.owner == owner]
 
-    def scripts_run_by(self, member: str) -> list[_File]:
-        return [*self.shared_scripts, *(file for file in self.scripts if file.owner == member)]
-
     def is_run_by_member(self, file: _File) -> bool:
         is_shared = not file.owner and bool(self.members)
         return bool(file.reading.script) and (is_shared or file.owner in self.members)
@@ -167,27 +164,24 @@ def read_for_members(
         for file in shared
     ]
 
-    applied, implied_alters = _read_member_scripts(cluster)
-    unchanged = [file.reading for file in cluster.files if not cluster.is_run_by_member(file)]
-    ordered = _in_run_order([*applied, *unchanged], cluster)
-    return [*ordered, *implied_alters], [*dict.fromkeys(cluster.notes)]
-
-
-def _read_member_scripts(cluster: _Cluster) -> tuple[list[FileReading], list[FileReading]]:
-    """Parse the shared scripts and its own scripts for each member.
-
-    Return those readings, and the ALTER QMGR that the AutoCluster stanza implies for each member.
-    """
     applied: list[FileReading] = []
     implied_alters: list[FileReading] = []
     non_scripts = [file.reading for file in cluster.files if not file.reading.script]
     for name in cluster.members:
-        scripts = cluster.scripts_run_by(name)
+        scripts = [*shared, *(file for file in cluster.scripts if file.owner == name)]
         member, source = _build_member(cluster, name, scripts)
-        readings = _read_as_member(member, scripts)
-        applied += [_without_repeated_reports(reading, applied) for reading in readings]
-        implied_alters += _auto_cluster_reading(member, source, [*readings, *non_scripts])
-    return applied, implied_alters
+        own = _read_as_member(member, scripts)
+        # A shared script's errors and counts are reported only for its first member.
+        seen = {reading.source for reading in applied}
+        applied += [
+            replace(each, rejects=(), needless={}, actions={}) if each.source in seen else each
+            for each in own
+        ]
+        implied_alters += _auto_cluster_reading(member, source, [*own, *non_scripts])
+
+    unchanged = [file.reading for file in cluster.files if not cluster.is_run_by_member(file)]
+    ordered = _in_run_order([*applied, *unchanged], cluster)
+    return [*ordered, *implied_alters], [*dict.fromkeys(cluster.notes)]
 
 
 def _in_run_order(readings: Sequence[FileReading], cluster: _Cluster) -> list[FileReading]:
@@ -205,12 +199,6 @@ def _in_run_order(readings: Sequence[FileReading], cluster: _Cluster) -> list[Fi
     return sorted(readings, key=lambda reading: position[reading.source])
 
 
-def _without_repeated_reports(reading: FileReading, earlier: Sequence[FileReading]) -> FileReading:
-    """Clear a shared MQSC script's errors and counts if it was already read for another member."""
-    is_repeat = any(other.source == reading.source for other in earlier)
-    return replace(reading, rejects=(), needless={}, actions={}) if is_repeat else reading
-
-
 def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     """Work out a uniform cluster's members, and which of them each file belongs to, in place.
 
@@ -221,7 +209,14 @@ def _assign_members(cluster: _Cluster, observer: str | None) -> None:
     names = [*cluster.given, *cluster.repositories, *_folders_of_qm_ini(cluster)]
     names = [*names, *_names_like(files if observer is None else cluster.inis, names)]
     _assign_scripts(cluster, names)
-    _assign_plain_inis(cluster, names, observer)
+
+    # An ini file without MQSC belongs to the queue manager in its path, or else to an observer
+    # that is the same for all files, because it has neither {folder} nor {stem}.
+    qmgrs = [*names, *all_qmgrs(file.reading for file in cluster.files)]
+    fixed_observer = observer if observer and expand_observer(observer, "") == observer else ""
+    for file in cluster.inis:
+        if not file.reading.script:
+            file.owner = _qmgr_in_path(file.path, qmgrs) or fixed_observer
     # The owner of an ini file is a member too. So is the owner of a script with a variable, because
     # only members get values. +QMNAME+ is the exception: any queue manager can fill it in.
     further_members = (file.owner for file in files if file.reading.ini or file.inserts - {QMNAME})
@@ -249,40 +244,21 @@ def _assign_scripts(cluster: _Cluster, members: Sequence[str]) -> None:
             file.owner = _qmgr_in_path(file.path, members)
 
 
-def _assign_plain_inis(cluster: _Cluster, members: Sequence[str], observer: str | None) -> None:
-    """Set the owner of each ini file without MQSC: the queue manager in its path, or --observer."""
-    qmgrs = [*members, *all_qmgrs(file.reading for file in cluster.files)]
-    # An observer that has neither {folder} nor {stem} is the same for all files.
-    fixed_observer = observer if observer and expand_observer(observer, "") == observer else ""
-    for file in cluster.inis:
-        if not file.reading.script:
-            file.owner = _qmgr_in_path(file.path, qmgrs) or fixed_observer
-
-
 def _name_pattern(name: str) -> re.Pattern[str]:
     # MQ names a queue manager's folder with ! for each dot, and & for each slash.
     word = re.escape(name).replace(r"\.", "[.!]").replace("/", "[/&]")
     return re.compile(rf"(?<![A-Za-z0-9]){word}(?![A-Za-z0-9])", re.IGNORECASE)
 
 
-class _NameInPath(NamedTuple):
-    """An occurrence of a queue manager's name in a path. The greatest is the best."""
-
-    end: int
-    length: int
-    has_same_case: bool
-    name: str
-
-
 def _qmgr_in_path(path: str, names: Collection[str]) -> str:
     """Return the queue manager whose name is a word of the path; the last and longest wins."""
     stem = path.removesuffix(PurePath(path).suffix)
     occurrences = [
-        _NameInPath(match.end(), len(name), has_same_case=match[0] == name, name=name)
+        (match.end(), len(name), match[0] == name, name)  # Of equals, the one in the same case.
         for name in names
         for match in _name_pattern(name).finditer(stem)
     ]
-    return max(occurrences).name if occurrences else ""
+    return max(occurrences)[-1] if occurrences else ""
 
 
 def _folders_of_qm_ini(cluster: _Cluster) -> list[str]:
@@ -359,7 +335,19 @@ def _build_member(
     else:
         ini = Ini()
 
-    variables = _member_variables(cluster, name, ini)
+    own_inis = cluster.inis_of(name)
+    variables: dict[str, str] = {}
+    for file in (*cluster.inis_of(""), *own_inis):
+        variables.update(file.ini.variables)
+    if ini.cluster:
+        variables[AUTOCL] = ini.cluster
+    # CONNAME differs for each member, so a shared file's value must not be used.
+    connames = [
+        cluster.given.get(name),
+        *(file.ini.variables.get(CONNAME) for file in own_inis),
+        ini.repositories.get(name),
+    ]
+    variables[CONNAME] = next(filter(None, connames), "")
     if not variables[CONNAME] and CONNAME in inserts:
         cluster.notes.append(
             f"+{CONNAME}+ has no value on {name} and is left blank, which does not affect routing. "
@@ -369,30 +357,21 @@ def _build_member(
     return UniformMember(name, variables, ini.repositories), source
 
 
-def _member_variables(cluster: _Cluster, name: str, auto_cluster: Ini) -> dict[str, str]:
-    own_inis = cluster.inis_of(name)
-    variables: dict[str, str] = {}
-    for file in (*cluster.inis_of(""), *own_inis):
-        variables.update(file.ini.variables)
-    if auto_cluster.cluster:
-        variables[AUTOCL] = auto_cluster.cluster
-    # CONNAME differs for each member, so a shared file's value must not be used.
-    connames = [
-        cluster.given.get(name),
-        *(file.ini.variables.get(CONNAME) for file in own_inis),
-        auto_cluster.repositories.get(name),
-    ]
-    variables[CONNAME] = next(filter(None, connames), "")
-    return variables
-
-
 def _assume_auto_cluster(cluster: _Cluster) -> Ini:
     """Derive the AutoCluster stanza from the scripts and `--member`, where no file has one.
 
     The scripts must name exactly one cluster. The first two members that the user listed are taken
     to be its full repositories. The result is empty if either is missing.
     """
-    names = _stated_clusters(cluster.files) or _clusters_in_channel_names(cluster.files)
+    stated = {
+        quoted or unquoted.upper()
+        for file in cluster.files
+        for command in file.commands
+        for quoted, unquoted in _CLUSTER.findall(command.text)
+    }
+    # Otherwise a channel's template can show it, such as UNI in UNI.+QMNAME+.
+    channels = (command.name for file in cluster.files for command in file.channels)
+    names = stated or {match[1] for match in map(_CHANNEL_PREFIX.fullmatch, channels) if match}
     if len(names) != 1 or not cluster.given:
         return Ini()
     first_members = list(cluster.given.items())[:_REPOSITORIES]
@@ -402,21 +381,6 @@ def _assume_auto_cluster(cluster: _Cluster) -> Ini:
         f"full repositories on {' and '.join(ini.repositories)}. Add qm.ini if that is wrong"
     )
     return ini
-
-
-def _stated_clusters(files: Sequence[_File]) -> set[str]:
-    return {
-        quoted or unquoted.upper()
-        for file in files
-        for command in file.commands
-        for quoted, unquoted in _CLUSTER.findall(command.text)
-    }
-
-
-def _clusters_in_channel_names(files: Sequence[_File]) -> set[str]:
-    """Return the prefixes of the files' channel templates, such as UNI for UNI.+QMNAME+."""
-    channels = (command.name for file in files for command in file.channels)
-    return {match[1] for match in map(_CHANNEL_PREFIX.fullmatch, channels) if match}
 
 
 def _read_as_member(member: UniformMember, scripts: Sequence[_File]) -> list[FileReading]:

@@ -178,13 +178,12 @@ def _parse_number(table: str, column: str, value: str, allowed: range) -> int | 
     """Parse an MQ attribute's number; None if blank. Raise `StatementError` if out of range."""
     if not value:
         return None
-    low = allowed[0]
-    high = allowed[-1]
-    # Text that is not a number is treated as out of range, so that it gets the same error.
-    number = int(value) if _NUMBER.fullmatch(value) else low - 1
-    if not low <= number <= high:
-        raise StatementError(f"{table}.{column}: '{value}' is not in the range {low} to {high}")
-    return number
+    # Text that is not a number gets the same error as a number that is out of range.
+    if not _NUMBER.fullmatch(value) or int(value) not in allowed:
+        raise StatementError(
+            f"{table}.{column}: '{value}' is not in the range {allowed[0]} to {allowed[-1]}"
+        )
+    return int(value)
 
 
 DEFINITIONS_TABLE: Final = "definitions"
@@ -247,23 +246,17 @@ def uninterpreted_from_command(
         ]
     )
     if kind == "process" and _USERDATA in kept:
-        _mask_user_data(kept)
+        # USERDATA is either a channel to start, or data for a program, which may be a secret. It
+        # is masked unless it looks like TO.QM2. Any other valid channel name is set aside, until
+        # `with_triggered_channel` learns that an XMITQ uses the process.
+        user_data = syntax.unquote_value(kept[_USERDATA])
+        is_valid_name = len(user_data) <= CHANNEL_NAME_LENGTH and _NAME.fullmatch(user_data)
+        may_be_channel = is_valid_name and _runs_no_program(kept)
+        kept[_POSSIBLE_CHANNEL] = kept[_USERDATA] if may_be_channel else ""
+        is_channel = may_be_channel and _USUAL_CHANNEL_NAME.fullmatch(user_data)
+        if user_data and not is_channel:
+            kept[_USERDATA] = _OMITTED
     return kept
-
-
-def _mask_user_data(process: Attributes) -> None:
-    """Mask a process's USERDATA in place, unless it looks like a channel's name such as TO.QM2.
-
-    It is either a channel to start, or data for a program, which may be a secret. Any other valid
-    channel name is set aside, until `with_triggered_channel` learns that an XMITQ uses the process.
-    """
-    user_data = syntax.unquote_value(process[_USERDATA])
-    is_valid_name = len(user_data) <= CHANNEL_NAME_LENGTH and _NAME.fullmatch(user_data)
-    may_be_channel = is_valid_name and _runs_no_program(process)
-    process[_POSSIBLE_CHANNEL] = process[_USERDATA] if may_be_channel else ""
-    is_channel = may_be_channel and _USUAL_CHANNEL_NAME.fullmatch(user_data)
-    if user_data and not is_channel:
-        process[_USERDATA] = _OMITTED
 
 
 def _runs_no_program(process: Attributes) -> bool:

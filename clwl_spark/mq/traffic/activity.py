@@ -179,23 +179,13 @@ def add_operations(document: Document, line: int, operations: Operations) -> Non
         )
     event_index = len(operations.events)
     operations.events.append(_parse_event(document, data, line))
-    written_at = _written_at(document, data)
-    if written_at:
-        operations.written[event_index] = written_at
-    _add_calls(trace, event_index, line, operations)
-
-
-def _written_at(document: Document, data: Document) -> WrittenAt | None:
-    """Return an event's time in UTC and in local time; None if the former is missing or invalid.
-
-    The local time is the end of the trace interval. The difference shows the queue manager's offset
-    from UTC.
-    """
+    # The local end of the trace interval, against this time, shows the offset from UTC. The limit
+    # is after the year 6000, so a greater value is not a real time in seconds.
     epoch = whole_number(json_object(document.get("eventCreation")).get("epoch"))
-    # The limit is after the year 6000, so a greater value is not a real time in seconds.
-    if isinstance(epoch, int) and 0 < epoch < 1 << 37:
-        return WrittenAt(epoch, text_field(data, "endDate"), text_field(data, "endTime"))
-    return None
+    if epoch is not None and 0 < epoch < 1 << 37:
+        end = (text_field(data, "endDate"), text_field(data, "endTime"))
+        operations.written[event_index] = WrittenAt(epoch, *end)
+    _add_calls(trace, event_index, line, operations)
 
 
 def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operations) -> None:
@@ -396,10 +386,8 @@ def _to_amqsevt_document(record: str) -> dict[str, Any]:
         # Deeper lines belong to a distribution list, and are not the call's own fields.
         elif (field := _FIELD.fullmatch(line)) and len(field["indent"]) < _LIST_INDENT:
             name = field["name"]
-            current_fields.setdefault(name, _unquote(field["text"] or ""))
+            text = field["text"] or ""
+            is_quoted = len(text) > 1 and text[0] == text[-1] == "'"
+            current_fields.setdefault(name, text[1:-1] if is_quoted else text)
     data["activityTrace"] = trace
     return {"eventType": {"name": "Activity Trace", "value": _ACTIVITY_TRACE}, "eventData": data}
-
-
-def _unquote(word: str) -> str:
-    return word[1:-1] if len(word) > 1 and word[0] == word[-1] == "'" else word

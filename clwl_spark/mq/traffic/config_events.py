@@ -124,7 +124,15 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
     elif isinstance(value, str) and not attribute.words:
         yield attribute.column, value.rstrip()
     elif isinstance(value, str) and value.strip():
-        yield from _word_column(attribute, field, value)
+        word = _mqsc_word(value)
+        if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
+            return
+        if word not in attribute.words:
+            raise RecordError(
+                f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "
+                f"the values of {attribute.keyword}: {', '.join(attribute.words)}"
+            )
+        yield attribute.column, attribute.words[word]
 
 
 def _plain_value(attribute: Attribute, value: object) -> object:
@@ -136,18 +144,6 @@ def _plain_value(attribute: Attribute, value: object) -> object:
     if number is not None and (is_quality or isinstance(attribute.values, range)):
         value = number
     return _STREAM_QUALITIES.get(value) if is_quality and isinstance(value, int) else value
-
-
-def _word_column(attribute: Attribute, field: str, value: str) -> Iterator[tuple[str, Any]]:
-    word = _mqsc_word(value)
-    if (attribute.keyword, word) == ("CLROUTE", "NONE"):  # The topic is in no cluster.
-        return
-    if word not in attribute.words:
-        raise RecordError(
-            f"the MQ configuration event's {field} {value.strip().upper()!r} is not one of "
-            f"the values of {attribute.keyword}: {', '.join(attribute.words)}"
-        )
-    yield attribute.column, attribute.words[word]
 
 
 def _mqsc_word(value: str) -> str:

@@ -166,7 +166,15 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
         # The qualifier says whether the channel has ended, will retry, or is disabled.
         status = _STATUSES.get(qualifier.upper(), "STOPPED")
     elif reason == _CHANNEL_SSL_ERROR:
-        yield from _failed_start(document, data)
+        # An inbound TLS handshake can fail before the channel's name is known.
+        if channel := text_field(data, "channelName"):
+            values = {
+                "qmgr": _event_qmgr(document, data),
+                "channel": channel,
+                "at": _event_time(document),
+                "reason": qualifier or None,
+            }
+            yield Record("failed_starts", values)
         return
     elif reason:
         return  # The other events, such as a blocked or refused connection, change no status.
@@ -187,22 +195,6 @@ def _channel_event(document: Document, data: Document) -> Iterator[Record]:
             "origin": _channel_origin(reason, document, data).value,
         },
     )
-
-
-def _failed_start(document: Document, data: Document) -> Iterator[Record]:
-    """Yield the `failed_starts` row for a Channel SSL Error event, if it names a channel.
-
-    An inbound TLS handshake can fail before the channel's name is known, and then gives no row.
-    """
-    channel = text_field(data, "channelName")
-    if channel:
-        values = {
-            "qmgr": _event_qmgr(document, data),
-            "channel": channel,
-            "at": _event_time(document),
-            "reason": text_field(data, "reasonQualifier") or None,
-        }
-        yield Record("failed_starts", values)
 
 
 def _channel_origin(reason: int, document: Document, data: Document) -> Origin:
@@ -437,13 +429,10 @@ def _parse_amqsmon(text: str) -> list[tuple[int, str, Document]]:
             # A line such as "QueueStatistics: 0" starts the fields of the next queue or channel.
             group = {}
             data.setdefault(_GROUPS[name], []).append(group)
-        elif name in _AMQSMON_FIELDS:
-            group[_AMQSMON_FIELDS[name]] = _parse_amqsmon_value(value)
+        elif field := _AMQSMON_FIELDS.get(name):
+            # Numbers stay text, also in a list.
+            if value.startswith("[") and value.endswith("]"):
+                group[field] = [element.strip() for element in value[1:-1].split(",")]
+            else:
+                group[field] = value.strip("'")
     return records
-
-
-def _parse_amqsmon_value(value: str) -> str | list[str]:
-    """Unquote a value in amqsmon's output, or split a bracketed list. Numbers stay text."""
-    if value.startswith("[") and value.endswith("]"):
-        return [element.strip() for element in value[1:-1].split(",")]
-    return value.strip("'")

@@ -8,9 +8,9 @@ Source: IBM MQ documentation, "Activity report reference"; ibm-messaging/mq-metr
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import starmap
 from typing import Final
 
 from clwl_spark.mq.text.parsers import json_object, json_objects
@@ -234,32 +234,15 @@ def _parse_text_operations(output: str) -> Iterator[Operation]:
             if name == "OperationType":
                 fields = fields_by_line[line] = {}
             fields[name] = (unquoted if quoted is None else quoted).strip()
-    return starmap(_build_operation, fields_by_line.items())
 
-
-def _build_operation(line: int, fields: dict[str, str]) -> Operation:
-    text_fields = {ours: fields.get(name, "") for name, ours in _OPERATION_FIELDS.items()}
-    return Operation(
-        kind=fields["OperationType"].upper(),
-        line=line,
-        message_id=_parse_message_id(fields.get("MsgId", "")),
-        at=_local_time_or_none(fields.get("OperationDate", ""), fields.get("OperationTime", "")),
-        shows_destination=True,
-        **text_fields,
-    )
-
-
-def _local_time_or_none(date: str, time: str) -> Moment | None:
-    """Parse a date and a time as MQ's tools write them; None if they are invalid."""
-    try:
-        return parse_local_time(date, time)
-    except RecordError:
-        return None
-
-
-def _parse_message_id(digits: str) -> bytes | None:
-    """Decode a hexadecimal MsgId from dspmqrte; None if it is empty or invalid."""
-    try:
-        return bytes.fromhex(digits) or None
-    except ValueError:
-        return None
+    for line, fields in fields_by_line.items():
+        # An invalid MsgId or time counts as not stated.
+        message_id = None
+        with suppress(ValueError):
+            message_id = bytes.fromhex(fields.get("MsgId", "")) or None
+        at = None
+        with suppress(RecordError):
+            at = parse_local_time(fields.get("OperationDate", ""), fields.get("OperationTime", ""))
+        texts: Document = {ours: fields.get(name, "") for name, ours in _OPERATION_FIELDS.items()}
+        kind = fields["OperationType"].upper()
+        yield Operation(kind, line, message_id=message_id, at=at, **texts)

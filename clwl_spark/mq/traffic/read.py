@@ -7,7 +7,7 @@ record, which is not an error, because the rest may come later.
 import csv
 import re
 from collections import Counter, deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from itertools import starmap
 from mmap import mmap
 from typing import Final, NamedTuple, cast
@@ -130,7 +130,10 @@ def _complete_lines_size(data: Bytes) -> int:
     last_line_start = data.rfind(b"\n") + 1
     # After a final line break, only amqsmon's last record can be incomplete.
     if last_line_start == len(data):
-        return _complete_amqsmon_size(data) if is_amqsmon else len(data)
+        start = _last_match_offset(_AMQSMON_RECORD, data) if is_amqsmon else None
+        if start is not None and events.is_truncated_record(decode(data[start:])):
+            return start
+        return len(data)
 
     # Otherwise the last line may have been cut.
     smf_header = smf.SIGN.search(head)
@@ -139,31 +142,12 @@ def _complete_lines_size(data: Bytes) -> int:
         is_cut = _count_csv_fields(last_line) < _count_csv_fields(smf_header[1])
         return last_line_start if is_cut else len(data)
     # For amqsmon and Prometheus, leave out the whole record or scrape that the line belongs to.
-    if is_amqsmon:
-        return _last_record_start(data, [_AMQSMON_RECORD], default=last_line_start)
-    if counters.SIGN.search(head):
-        return _last_record_start(data, _SCRAPES, default=last_line_start)
-    return len(data)
-
-
-def _complete_amqsmon_size(data: Bytes) -> int:
-    start = _last_match_offset(_AMQSMON_RECORD, data)
-    if start is not None and events.is_truncated_record(decode(data[start:])):
-        return start
-    return len(data)
-
-
-def _last_record_start(data: Bytes, patterns: Iterable[re.Pattern[bytes]], default: int) -> int:
-    """Return the offset at which a file's last record starts, or `default` if none is found.
-
-    `patterns` match the start of a record. A later one is tried only if the earlier ones never
-    match.
-    """
-    for pattern in patterns:
-        offset = _last_match_offset(pattern, data)
-        if offset is not None:
-            return offset
-    return default
+    if not is_amqsmon and not counters.SIGN.search(head):
+        return len(data)
+    for pattern in [_AMQSMON_RECORD] if is_amqsmon else _SCRAPES:
+        if (start := _last_match_offset(pattern, data)) is not None:
+            return start
+    return last_line_start
 
 
 def _count_csv_fields(line: str) -> int:

@@ -5,6 +5,7 @@ Bodies, users and connection names are ignored.
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
@@ -110,8 +111,13 @@ def _object_qmgr(fields: Document, route: _Route, qmgr: str, name: str) -> str:
     queue resolved to another name, as an alias does.
     """
     is_channel_delivery = route.inbound_channel is not None and route.dest_qmgr == qmgr
-    is_addressed = is_channel_delivery or _is_reply(fields, name)
-    if is_addressed and route.resolved_object in (name, None):
+    # A report, or a put to a temporary or dynamic queue, is addressed to a ReplyToQMgr too.
+    is_reply = (
+        str(fields.get(f"{_MQ}message.type")) in REPLY_TYPES
+        or fields.get("messaging.destination.temporary") is True
+        or _DYNAMIC.fullmatch(name)
+    )
+    if (is_channel_delivery or is_reply) and route.resolved_object in (name, None):
         return route.dest_qmgr or ""
     return ""
 
@@ -205,18 +211,6 @@ def _inbound_channel(fields: Document) -> str | None:
     return channel if is_channel else None
 
 
-def _is_reply(fields: Document, name: str) -> bool:
-    """Return whether a put is a reply or a report, or goes to a temporary or dynamic queue.
-
-    Such a put is addressed to the ReplyToQMgr of a request, although its span does not show that.
-    """
-    return (
-        str(fields.get(f"{_MQ}message.type")) in REPLY_TYPES
-        or fields.get("messaging.destination.temporary") is True
-        or bool(_DYNAMIC.fullmatch(name))
-    )
-
-
 def otlp_attributes(owner: object) -> dict[str, Any]:
     """Return an OTLP object's attributes by key, unwrapped from their {type: value} form."""
     by_key: dict[str, Any] = {}
@@ -224,9 +218,10 @@ def otlp_attributes(owner: object) -> dict[str, Any]:
         value = pair.get("value")
         if isinstance(value, dict) and len(value) == 1:
             ((kind, content),) = value.items()
-            by_key[str(pair.get("key"))] = (
-                _int_if_possible(content) if kind == "intValue" else content
-            )
+            if kind == "intValue":
+                with suppress(ValueError):
+                    content = int(str(content))
+            by_key[str(pair.get("key"))] = content
     return by_key
 
 
@@ -237,13 +232,6 @@ def otlp_items(document: Document, signal: str) -> Iterator[tuple[Document, Docu
         for scope in json_objects(resource.get(f"scope{signal}")):
             for item in json_objects(scope.get(signal.lower())):
                 yield attributes, item
-
-
-def _int_if_possible(content: object) -> object:
-    try:
-        return int(str(content))
-    except ValueError:
-        return content
 
 
 def _text_or_none(value: object) -> str | None:
