@@ -124,18 +124,17 @@ def find_edits(
             steps = {step.subject: step for step in _steps(table, pairs)}
             for subject, step in steps.items():
                 edit = lasting.pop(subject, None)
-                if edit and not edit.is_recovery:
-                    if _are_alike(subject.column, step.new, edit.values[0]):
+                if edit is None or edit.is_recovery:
+                    if edit:
                         edit.end = position
-                    else:
-                        edit.values.append(step.new)
-                        edit.positions.append(position)
-                        lasting[subject] = edit
-                    continue
-                if edit:
+                    lasting[subject] = Edit(subject, step.object, [step.old, step.new], [position])
+                    edits.append(lasting[subject])
+                elif _are_alike(subject.column, step.new, edit.values[0]):
                     edit.end = position
-                lasting[subject] = Edit(subject, step.object, [step.old, step.new], [position])
-                edits.append(lasting[subject])
+                else:
+                    edit.values.append(step.new)
+                    edit.positions.append(position)
+                    lasting[subject] = edit
     return edits
 
 

@@ -27,7 +27,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES, SNAPSHOTS
+from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import (
     format_timestamp,
@@ -219,7 +219,7 @@ def list_choice_changes(
 
 def _snapshots_of_period(lake: Lake) -> list[SnapshotHead]:
     """Return the snapshot in force before the lake's period, and those that take effect in it."""
-    heads = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
+    heads = snapshot_catalog(lake, or_empty=True).valid
     if lake.span.until:
         until = to_epoch_micros(lake.span.until)
         heads = [head for head in heads if (head.valid_from or 0) < until]

@@ -82,7 +82,7 @@ class Alterations:
 
         # Choose a time in each window that invents no harm. A change that gets none applies only
         # with the next capture.
-        placed = Placing(self._pair).place(windows, reported, self._end) if windows else {}
+        placed = Placing(self._pair).place(windows, reported, self._end)
         for difference, window in windows.items():
             gaps += self._open_times(difference, window, placed.get(difference, self._end))
         return [_as_event(difference, time) for difference, time in placed.items()], gaps

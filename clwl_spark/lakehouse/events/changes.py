@@ -140,7 +140,12 @@ class Definitions:
         object_key = _object_of(event)
         rows = self.rows[object_key]
         self._earlier.setdefault(object_key, dict(rows))
-        old_rows = [rows.pop(key) for key in _replaced_keys(rows, event)]
+        # Another queue manager's view is replaced only if the event brings a new row for it.
+        viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
+        replaced = [
+            key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers
+        ]
+        old_rows = [rows.pop(key) for key in replaced]
         # Put in the event's whole rows, or else the old ones with its attributes. A deletion puts
         # in none.
         if NEW_ROWS in event:
@@ -201,16 +206,6 @@ class Definitions:
         name = row.get(_NAME_COLUMN[table], "")
         key = tuple(row[column] for column in TABLES[table].keys[1:])
         self.rows[ObjectKey(table, row[c.QMGR], name)][key] = row
-
-
-def _replaced_keys(rows: Mapping[Key, Row], event: Row) -> list[Key]:
-    """Return the keys of those of an object's `rows` that a configuration event replaces.
-
-    Its own rows are always replaced. Another queue manager's view is replaced only if the event
-    brings a new row for that observer.
-    """
-    viewers = {row.get(c.OBSERVER) for row in event.get(NEW_ROWS, ())}
-    return [key for key, row in rows.items() if is_own_row(row) or row[c.OBSERVER] in viewers]
 
 
 def _blank_row(object_key: ObjectKey) -> Row:
@@ -525,8 +520,8 @@ class Estate:
         # A shared queue is stored under each member of its group, but only one reports the event. A
         # change from the next capture already comes for each member.
         can_be_shared = table == QUEUES.name and NEW_ROWS not in event
-        sharing = self._qmgrs_with_queue(owner, name) if can_be_shared else []
-        qmgrs = sharing or [owner]
+        hosts = self._snapshot.hosts(owner, name) if can_be_shared else []
+        qmgrs = [host for host in hosts if self._definitions.rows_of(table, host, name)] or [owner]
         for qmgr in qmgrs:
             self._definitions.apply(event | {c.QMGR: qmgr})
 
@@ -557,11 +552,6 @@ class Estate:
             if other[c.CLUSTER] == receiver[c.CLUSTER] and other[c.QMGR] != qmgr:
                 keys.add(StatusKey(other[c.QMGR], receiver[c.CHANNEL], "CLUSSDR", qmgr))
         return sorted(keys)
-
-    def _qmgrs_with_queue(self, qmgr: str, queue: str) -> list[str]:
-        """Return the queue managers under which the snapshot stores a possibly shared queue."""
-        hosts = self._snapshot.hosts(qmgr, queue)
-        return [host for host in hosts if self._definitions.rows_of(QUEUES.name, host, queue)]
 
     def _reopen_queues(self, start: Row) -> None:
         """Reset the captured state of a channel's transmission queues when the channel starts.

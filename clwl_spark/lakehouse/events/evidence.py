@@ -126,8 +126,6 @@ def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
     that start.
     """
     since = min(period.defined_at.values(), default=period.start)
-    if since >= period.start:
-        return
     for event in filterfalse(is_status_event, events.between(since, period.start)):
         captured_at = period.defined_at.get(changed_table(event), since)
         if captured_at <= to_epoch_micros(event[AT]):

@@ -5,10 +5,6 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.tables import TIMELINE_GAPS
-from clwl_spark.tables import columns as c
-
 
 class GapKind(StrEnum):
     """What a timeline does not know."""
@@ -52,9 +48,3 @@ def joined(gaps: Sequence[Gap]) -> list[Gap]:
         first = gap_by_end.pop((*subject, gap.since), gap)
         gap_by_end.setdefault((*subject, gap.until), first._replace(until=gap.until))
     return list(gap_by_end.values())
-
-
-def write_gaps(lake: Lake, snapshot_id: str, gaps: Sequence[Gap]) -> None:
-    """Replace the gaps of a snapshot's timeline."""
-    rows = lake.arrow_rows(TIMELINE_GAPS.name, [(snapshot_id, *gap) for gap in gaps])
-    lake.replace(TIMELINE_GAPS.name, rows, c.SNAPSHOT_ID, [snapshot_id])

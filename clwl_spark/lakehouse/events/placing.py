@@ -82,7 +82,14 @@ class Placing:
         puts = self._puts_affected_by(uncertain)
         self._follow(frozenset(), puts)
         self._follow(frozenset(self._pair.differences), puts)
-        for now in _times_to_try(windows.values(), recorded.values(), end):
+        times = list(recorded.values())
+        for window in windows.values():
+            times += [window.likeliest, window.latest]
+        # A minute's changes apply with the last one, so that a deployment creates few snapshots.
+        last_by_minute = {
+            time.replace(second=0, microsecond=0): time for time in sorted(times) if time < end
+        }
+        for now in last_by_minute.values():
             reported = [change for change in self._pending(recorded) if recorded[change] <= now]
             self._apply(reported, now)
             self._apply_due(windows, now)
@@ -240,20 +247,6 @@ def _is_invented(
     """Return whether a mixed state harms a put in a way that neither capture does."""
     compared = zip(shares, before, after, strict=True)
     return any(share and not (old or new) for share, old, new in compared)
-
-
-def _times_to_try(
-    windows: Iterable[Window], recorded: Iterable[datetime], end: datetime
-) -> list[datetime]:
-    """Return the times before `end` at which some change can apply, in order."""
-    times = list(recorded)
-    for window in windows:
-        times += [window.likeliest, window.latest]
-    # A minute's changes apply with the last one, so that a deployment creates few snapshots.
-    last_by_minute = {
-        time.replace(second=0, microsecond=0): time for time in sorted(times) if time < end
-    }
-    return list(last_by_minute.values())
 
 
 def _values(difference: Difference, column: str) -> tuple[set[int], set[int]]:

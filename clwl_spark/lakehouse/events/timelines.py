@@ -21,7 +21,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.backlogs.release import unsettled_waits
 from clwl_spark.lakehouse.counts.held import has_held
 from clwl_spark.lakehouse.events.evidence import Evidence
-from clwl_spark.lakehouse.events.gaps import OUTAGE_GAPS, Gap, write_gaps
+from clwl_spark.lakehouse.events.gaps import OUTAGE_GAPS, Gap
 from clwl_spark.lakehouse.events.periods import (
     EVENT_TABLES,
     Events,
@@ -100,7 +100,8 @@ class TimelineUpdate:
                 forget_plans(lake, [patch.snapshot_id for patch in self.added])
                 write_timeline(lake, self.base, self.added)
             _announce_new_gaps(lake, self.base, self.gaps)
-            write_gaps(lake, self.base, self.gaps)
+            gaps = lake.arrow_rows(TIMELINE_GAPS.name, [(self.base, *gap) for gap in self.gaps])
+            lake.replace(TIMELINE_GAPS.name, gaps, c.SNAPSHOT_ID, [self.base])
             _write_mark(lake, self.base, self.digest)
 
 
@@ -142,7 +143,15 @@ def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
     """
     base = period.head.snapshot_id
     evidence = Evidence(lake, period, events)
-    patches, applied = _apply_evidence(evidence, base)
+    patches = []
+    applied = []
+    for time, simultaneous in groupby(evidence.changes(), lambda event: event[AT]):
+        for event in simultaneous:
+            is_known = evidence.estate.apply(event)
+            applied.append((event, is_known))
+        # A cluster channel's routine start or end makes no snapshot, and joins the next one.
+        if changes := evidence.estate.pop_changes():
+            patches.append(TimelinePatch(f"{base}@{format_timestamp(time)}", time, changes))
 
     # A stored patch's `root` is its base. The patches are kept up to the first one that differs,
     # and only the events after the last kept patch are reported.
@@ -165,27 +174,6 @@ def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
         senders=evidence.estate.statuses.senders,
         gaps=evidence.gaps(),
     )
-
-
-def _apply_evidence(
-    evidence: Evidence, base: str
-) -> tuple[list[TimelinePatch], list[tuple[Row, bool]]]:
-    """Apply a period's events one patch at a time.
-
-    Returns:
-        The timeline's patches, and each event with whether the snapshot knows its channel.
-    """
-    patches = []
-    applied = []
-    for time, events in groupby(evidence.changes(), lambda event: event[AT]):
-        for event in events:
-            is_known = evidence.estate.apply(event)
-            applied.append((event, is_known))
-        # A cluster channel's routine start or end makes no snapshot, and joins the next one.
-        if changes := evidence.estate.pop_changes():
-            name = f"{base}@{format_timestamp(time)}"
-            patches.append(TimelinePatch(name, time, changes))
-    return patches, applied
 
 
 def _count_unchanged(

@@ -55,6 +55,7 @@ from clwl_spark.snapshots.reading import (
     reported_counts,
 )
 from clwl_spark.snapshots.sharing_groups import SharingGroups
+from clwl_spark.snapshots.table_source import with_snapshot_id
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables import (
     ACTIONS,
@@ -225,7 +226,32 @@ def ingest(
     base = None if options.base is None else _find_base(lake, options.base, old)
     digests = FileDigests(lake, snapshot_id, sources)
     context = _Ingest(lake, sources, snapshot_id, old, base, options, on_progress, digests)
-    return _merge_files(context)
+
+    # The files apply on top of --base, or else on top of the snapshot's own stored content.
+    earlier_id = options.base or (snapshot_id if old else None)
+    reading = _read_and_inspect(context, earlier_id)
+    notes = list(reading.content.notes)
+
+    # Files that define nothing do not create a snapshot, but they can change an existing one.
+    is_written = earlier_id is not None or describes_cluster(reading.content)
+    if is_written:
+        valid_from = options.valid_from
+        if options.from_capture:
+            start = _start_at_capture(context)
+            valid_from = start.time
+            notes.append(start.note)
+        _write(context, reading, valid_from)
+
+    is_altered = old and reading.inspection.changed_content
+    return replace(
+        IngestSummary.of(snapshot_id, sources, reading.content),
+        replaced={table: reading.inspection.replaced.get(table, 0) for table in CONTENT},
+        written=is_written,
+        changes=reading.content.changes,
+        rebuilt=reading.is_rebuilt,
+        stale=derived_snapshots(lake, snapshot_id) if is_altered else (),
+        notes=(*notes, *replacement_notes(lake, snapshot_id)),
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,35 +302,6 @@ class _Reading(NamedTuple):
     content: SnapshotContent
     inspection: Inspection
     is_rebuilt: bool = False
-
-
-def _merge_files(context: _Ingest) -> IngestSummary:
-    options = context.options
-    # The files apply on top of --base, or else on top of the snapshot's own stored content.
-    earlier_id = options.base or (context.snapshot_id if context.old else None)
-    reading = _read_and_inspect(context, earlier_id)
-
-    notes = list(reading.content.notes)
-    # Files that define nothing do not create a snapshot, but they can change an existing one.
-    is_written = earlier_id is not None or describes_cluster(reading.content)
-    if is_written:
-        valid_from = options.valid_from
-        if options.from_capture:
-            start = _start_at_capture(context)
-            valid_from = start.time
-            notes.append(start.note)
-        _write(context, reading, valid_from)
-    lake, snapshot_id = context.lake, context.snapshot_id
-    is_altered = context.old and reading.inspection.changed_content
-    return replace(
-        IngestSummary.of(snapshot_id, context.sources, reading.content),
-        replaced={table: reading.inspection.replaced.get(table, 0) for table in CONTENT},
-        written=is_written,
-        changes=reading.content.changes,
-        rebuilt=reading.is_rebuilt,
-        stale=derived_snapshots(lake, snapshot_id) if is_altered else (),
-        notes=(*notes, *replacement_notes(lake, snapshot_id)),
-    )
 
 
 def _read_and_inspect(context: _Ingest, earlier_id: str | None) -> _Reading:
@@ -371,9 +368,7 @@ def inspect_tables(
     for table, rows in tables.items():
         # A table that is created on demand is left out while it is neither needed nor in the lake.
         if rows.num_rows or table not in ON_DEMAND or lake.exists(table):
-            position = rows.column_names.index(c.SNAPSHOT_ID)
-            ids = pa.repeat(snapshot_id, rows.num_rows)
-            named[table] = rows.set_column(position, rows.field(position), ids)
+            named[table] = with_snapshot_id(rows, snapshot_id)
     return inspect_parsed(lake, snapshot_id, named, stored or {})
 
 
@@ -513,7 +508,8 @@ def _new_snapshot_row(
         head = replace(head, base_loaded_at=old.base_loaded_at)
     if reading.inspection.changed_content or old.being_written:
         # The new content has to pass the gates again, whatever they said of the old.
-        source = _merge_sources(old.source, head.source)
+        paths = [*old.source.split(_BETWEEN_SOURCES), *head.source.split(_BETWEEN_SOURCES)]
+        source = _BETWEEN_SOURCES.join(dict.fromkeys(filter(None, paths)))
         return replace(head, source=source, base=old.base or head.base)
     return replace(head, source=old.source, status=old.status, base=old.base)
 
@@ -572,12 +568,6 @@ def _is_to_be_rebuilt(context: _Ingest, old: _StoredSnapshot, base: _StoredSnaps
             f"({old.source}), or use a new --snapshot name."
         )
     return True
-
-
-def _merge_sources(before: str, added: str) -> str:
-    """Join two lists of a snapshot's source files: "a; b" and "b; c" give "a; b; c"."""
-    parts = [*before.split(_BETWEEN_SOURCES), *added.split(_BETWEEN_SOURCES)]
-    return _BETWEEN_SOURCES.join(dict.fromkeys(filter(None, parts)))
 
 
 class _HashedFile(NamedTuple):

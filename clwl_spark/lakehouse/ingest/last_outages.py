@@ -39,8 +39,7 @@ def with_last_outages(
     # An earlier attempt at this capture does not count, because its status may have been withdrawn.
     previous = revisions.previous(start - timedelta.resolution)
     senders = set().union(*(senders_in_outage(previous.table(table)) for table in STATUS_TABLES))
-    if senders:
-        senders &= defined_qmgrs(capture.tables.__getitem__) - _polled_qmgrs(capture.tables)
+    senders &= defined_qmgrs(capture.tables.__getitem__) - _polled_qmgrs(capture.tables)
     if not (senders and previous.start):
         return capture
 

@@ -4,7 +4,7 @@ An *attempt* is an earlier snapshot of the same capture, which a later one with 
 replaced.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
@@ -64,32 +64,23 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
     patches = automatic_patches(lake)
     bases = {head.base for head in heads if head.snapshot_id not in patches}
     misdated = []
-    for head in _heads_read_in_other_zone(lake, sources, zone, captured.time):
-        attempts = [other.snapshot_id for other in heads if other.replaced_by == head.snapshot_id]
-        names = [*attempts, head.snapshot_id]
-        if bases.isdisjoint(names):
-            decisions = Revisions(lake, head.snapshot_id).decisions_at(start_of(head))
-            misdated.append(Misdated(head, names, decisions))
-    return misdated
-
-
-def _heads_read_in_other_zone(
-    lake: Lake, sources: Sources, zone: tzinfo, captured: datetime
-) -> Iterator[SnapshotHead]:
-    """Yield the snapshots of these files that got their start from reading them in another zone.
-
-    `captured` is the files' time when they are read in `zone`.
-    """
     for head in snapshot_catalog(lake).valid:
         start = start_of(head)
+        may_be_zone_error = start != captured.time and abs(start - captured.time) <= _LARGEST_ERROR
         # A snapshot with a base is not a capture.
-        may_be_zone_error = start != captured and abs(start - captured) <= _LARGEST_ERROR
         if head.base or not may_be_zone_error:
             continue
         stored_zone = FactTimes.read(lake, head.snapshot_id).time_zone
         is_misread = stored_zone != str(zone) and _reads_as(sources, stored_zone, start)
-        if is_misread and _has_only(lake, head.snapshot_id, sources):
-            yield head
+        if not (is_misread and _has_only(lake, head.snapshot_id, sources)):
+            continue
+
+        attempts = [other.snapshot_id for other in heads if other.replaced_by == head.snapshot_id]
+        names = [*attempts, head.snapshot_id]
+        if bases.isdisjoint(names):
+            decisions = Revisions(lake, head.snapshot_id).decisions_at(start)
+            misdated.append(Misdated(head, names, decisions))
+    return misdated
 
 
 def _reads_as(sources: Sources, zone_name: str | None, start: datetime) -> bool:

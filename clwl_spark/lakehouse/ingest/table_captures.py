@@ -46,7 +46,7 @@ from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.qmgr_rows import row_owners
-from clwl_spark.snapshots.reading import ON_DEMAND, as_table
+from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table
 from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import (
@@ -121,13 +121,6 @@ class SnapshotPlan(NamedTuple):
     respelled: list[TableSnapshot]
 
 
-class _NewSnapshot(NamedTuple):
-    """A snapshot to write, with its rows by table."""
-
-    snapshot: TableSnapshot
-    tables: dict[str, pa.Table]
-
-
 def _rows_of(
     capture: TableCapture, qmgrs: Sequence[str], stored_rows: Callable[[str, str], pa.Table]
 ) -> list[pa.Table]:
@@ -144,7 +137,7 @@ def _rows_of(
     return pieces
 
 
-def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> _NewSnapshot:
+def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> Tables:
     """Collect a snapshot's tables from the parts that hold."""
     pieces = {table: [as_table(table, ())] for table in CONTENT}
     for capture, qmgrs in snapshot.state.holding.items():
@@ -153,7 +146,7 @@ def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Tabl
             named = in_snapshot(rows, snapshot.snapshot_id)
             pieces[capture.table].append(named.select(schema.names).cast(schema))
     tables = {table: pa.concat_tables(rows) for table, rows in pieces.items()}
-    return _NewSnapshot(snapshot, complete_snapshot(tables))
+    return complete_snapshot(tables)
 
 
 def _records(state: State, origins: Mapping[TableCapture, str]) -> list[Row]:
@@ -307,9 +300,9 @@ class StoredTables:
         batch = []
         batch_rows = 0
         for done, snapshot in enumerate(plan.new, 1):
-            assembled = _assemble(snapshot, self._stored_rows)
-            batch.append(assembled)
-            batch_rows += sum(rows.num_rows for rows in assembled.tables.values())
+            tables = _assemble(snapshot, self._stored_rows)
+            batch.append((snapshot, tables))
+            batch_rows += sum(rows.num_rows for rows in tables.values())
             if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
                 self._commit(batch, source)
                 on_progress("writing", done, len(plan.new))
@@ -326,12 +319,12 @@ class StoredTables:
         arrow_rows = as_table(TABLE_CAPTURES.name, rows)
         self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
 
-    def _commit(self, batch: Sequence[_NewSnapshot], source: str) -> None:
+    def _commit(self, batch: Sequence[tuple[TableSnapshot, Tables]], source: str) -> None:
         """Write some snapshots in one commit.
 
         Their times and log are written first, so that a kill cannot leave a snapshot without them.
         """
-        snapshots = [new.snapshot for new in batch]
+        snapshots, contents = zip(*batch, strict=True)
         names = frozenset(snapshot.snapshot_id for snapshot in snapshots)
         self._record(snapshots)
         times = [
@@ -358,11 +351,11 @@ class StoredTables:
             }
             for snapshot in snapshots
         ]
-        inspection = self._as_inspection(batch, names)
+        inspection = self._as_inspection(contents, names)
         head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
         commit_snapshots(self._lake, inspection, head_frame)
 
-    def _as_inspection(self, batch: Sequence[_NewSnapshot], names: frozenset[str]) -> Inspection:
+    def _as_inspection(self, contents: Sequence[Tables], names: frozenset[str]) -> Inspection:
         """Describe new snapshots as the `Inspection` that `commit_snapshots` needs.
 
         The lake does not have them yet, so their rows need not be compared with stored ones.
@@ -374,7 +367,7 @@ class StoredTables:
         counts = {}
         changed = {}
         for table in CONTENT:
-            rows = pa.concat_tables(new.tables[table] for new in batch)
+            rows = pa.concat_tables(tables[table] for tables in contents)
             # A table that is created on demand is left out unless it gets rows, or may have old
             # ones.
             is_needed = rows.num_rows or table not in ON_DEMAND

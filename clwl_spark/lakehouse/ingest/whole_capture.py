@@ -123,13 +123,26 @@ def ingest_capture(
         return summary
 
     on_progress("writing", 0, 1)
-    stored = _store_parsed(revisions, sources, parsed, options, policy)
+    start = parsed.start.time
+    rejects = reject_rows(name, [*parsed.content.rejects, *_disputes(sources)])
+    tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
+    times = options.fact_times(sources, tables, start)
+    if options.kept_status:
+        times = options.kept_status.added_to(times, start)
+    capture = with_last_outages(revisions, TimedTables(tables, times), start, policy)
+
+    # A nightly job may have stored the same capture under another name, such as OLD. It is then
+    # stored as OLD.r2, unless its own name has a snapshot already.
+    nightly = revisions.valid_from(start)
+    if options.is_archived and options.is_named_by_content and nightly and not revisions.latest:
+        revisions = Revisions(lake, nightly.snapshot_id)
+    stored = _store(revisions, capture, parsed.captures, start, sources.named)
     on_progress("writing", 1, 1)
     notes = (
         *parsed.notes,
         parsed.start.note,
         *ingest.replacement_notes(lake, stored.snapshot_id),
-        *gap_notes(parsed.captures, parsed.start.time, policy),
+        *gap_notes(parsed.captures, start, policy),
     )
     return replace(summary, snapshot_id=stored.snapshot_id, notes=notes, captures=stored.captures)
 
@@ -216,31 +229,6 @@ def _start_of_repeat(
     tables = with_last_outages(revisions, capture, captured.time, policy).tables
     is_changed = inspect_tables(revisions.lake, twin.snapshot_id, tables).changed_content
     return start if is_changed else captured
-
-
-def _store_parsed(
-    revisions: Revisions,
-    sources: Sources,
-    parsed: _ParsedCapture,
-    options: ingest.IngestSettings,
-    policy: GapPolicy,
-) -> StoredCapture:
-    """Store a parsed capture with its rejects, unless the lake has the same snapshot already."""
-    start = parsed.start.time
-    rejects = reject_rows(revisions.name, [*parsed.content.rejects, *_disputes(sources)])
-    tables = {**parsed.content.tables, INGEST_REJECTS.name: rejects}
-    times = options.fact_times(sources, tables, start)
-    if options.kept_status:
-        times = options.kept_status.added_to(times, start)
-    capture = with_last_outages(revisions, TimedTables(tables, times), start, policy)
-    # A nightly job may have stored the same capture under another name, such as OLD. It is then
-    # stored as OLD.r2, unless its own name has a snapshot already.
-    nightly = revisions.valid_from(start)
-    if options.is_archived and options.is_named_by_content and nightly and not revisions.latest:
-        revisions = Revisions(revisions.lake, nightly.snapshot_id)
-    return _store(
-        revisions, capture.tables, parsed.captures, start, sources.named, times=capture.times
-    )
 
 
 def gap_notes(captures: Sequence[QmgrCapture], start: datetime, policy: GapPolicy) -> list[str]:
@@ -334,12 +322,12 @@ def store_tables(
                 present_keys = {row_key(table, row) for row in present_rows}
                 kept_rows = [row for row in earlier_rows if row_key(table, row) not in present_keys]
                 tables[table] = pa.concat_tables([tables[table], as_table(table, kept_rows)])
-    filled, times = with_last_outages(revisions, TimedTables(tables, times), start, policy)
+    filled = with_last_outages(revisions, TimedTables(tables, times), start, policy)
     if revisions.latest is not None and revisions.latest.snapshot_id == name:
         incomplete = incomplete_captures([*captures, *read_log(lake, name).values()])
-        if not (incomplete or times.statuses or _kept_senders(lake, name)):
+        if not (incomplete or filled.times.statuses or _kept_senders(lake, name)):
             return None
-    return _store(revisions, filled, captures, start, source, times=times)
+    return _store(revisions, filled, captures, start, source)
 
 
 def _kept_senders(lake: Lake, snapshot_id: str) -> set[str]:
@@ -498,22 +486,19 @@ def _with_last_known(
 
 def _store(
     revisions: Revisions,
-    tables: Tables,
+    timed: TimedTables,
     captures: Sequence[QmgrCapture],
     start: datetime,
     source: str,
-    *,
-    times: FactTimes,
 ) -> StoredCapture:
     """Write a snapshot and its log, unless the latest revision has the same.
 
     Args:
         captures: the rows of its capture log, one for each queue manager.
         source: the paths or tables that it was read from, for its row in `snapshots`.
-        times: when its statuses were taken, and the zones of its local times.
     """
     lake = revisions.lake
-    incomplete = incomplete_captures(captures)
+    tables, times = timed
     # A row of `captures` records that the dump of a queue manager with unknown definitions failed.
     # A put to a name that could be there then gets the verdict unknown, instead of failing.
     failed = [
@@ -533,7 +518,7 @@ def _store(
         has_same_doubts = _has_same_doubts(lake, latest.snapshot_id, captures, tables)
         if has_same_doubts and not inspection.changed_content:
             times.correct(lake, latest.snapshot_id)
-            return StoredCapture(latest.snapshot_id, inspection, incomplete)
+            return StoredCapture(latest.snapshot_id, inspection, incomplete_captures(captures))
 
     return write_revision(revisions, TimedTables(tables, times), captures, start, source)
 

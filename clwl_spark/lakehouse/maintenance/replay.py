@@ -20,7 +20,6 @@ Source: SEMANTICS 5, C1, C2, P21, P25.
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import pairwise
 from typing import Final, Self
 from urllib.parse import unquote
 
@@ -164,8 +163,11 @@ def replay_outcomes(
     is_late = outcomes.order[c.OUT_OF_ORDER].to_numpy(zero_copy_only=False)
 
     rebuilt = ReplayResult(unreplayable=dict(choices.unreplayable))
-    for index, rows in enumerate(_rows_by_sender(outcomes, choices)):
-        qmgr = choices.plans.qmgrs[index]
+    sender = choices.sender[outcomes.answer]
+    by_sender = np.argsort(sender, kind="stable")
+    starts = np.searchsorted(sender[by_sender], np.arange(len(choices.plans.qmgrs) + 1))
+    for index, qmgr in enumerate(choices.plans.qmgrs):
+        rows = by_sender[starts[index] : starts[index + 1]]
         if qmgr in rebuilt.unreplayable or not len(rows):
             continue
         is_in_order = may_be_one_batch and not is_late[rows].any()
@@ -178,13 +180,6 @@ def replay_outcomes(
         replayer = _QmgrReplay(choices, index, before.get(qmgr, RoutingState()))
         rebuilt.sender_states[qmgr] = replayer.replay(outcomes, in_order, np.sort(batch), batches)
     return rebuilt
-
-
-def _rows_by_sender(outcomes: Outcomes, choices: "AnswerChoices") -> list[NDArray[np.int64]]:
-    sender = choices.sender[outcomes.answer]
-    rows = np.argsort(sender, kind="stable")
-    starts = np.searchsorted(sender[rows], np.arange(len(choices.plans.qmgrs) + 1))
-    return [rows[start:end] for start, end in pairwise(starts)]
 
 
 def _batch_of_each(
@@ -281,9 +276,17 @@ class AnswerChoices:
             plan = plans.index.get(answer[c.PLAN_ID])
             if plan is None:
                 self.unreplayable[answer[c.QMGR]] = _NO_PLAN
-            else:
-                self._note_plan(index, answer, plan)
-                self._note_choice(index, answer, plan)
+                continue
+            self.sender[index] = plans.sender[plan]
+            # Several snapshots of a timeline share a plan, and the outcome says which was in force.
+            in_force = answer[c.SNAPSHOT_ID]
+            self.snapshot[index] = self.snapshot_indexes.get(in_force, int(plans.snapshot[plan]))
+            self.choice[index] = plans.first_choice[plan]
+            self.bind_default[index] = plans.bind_default[plan]
+            self.is_publication[index] = plans.is_publication[plan]
+            # Only a plan with nothing but a local route has a `local_route`.
+            self.is_local_only[index] = plans.local_route[plan] != NOT_CHOSEN
+            self._note_choice(index, answer, plan)
 
     @classmethod
     def from_facts(cls, answers: pa.Table, facts: pa.Table, snapshots: Sequence[str]) -> Self:
@@ -291,24 +294,11 @@ class AnswerChoices:
         documents = {qmgr: parse_facts(text) for qmgr, text in column_tuples(facts, c.QMGR, FACTS)}
         return cls(answers, read_facts(documents, snapshots), snapshots)
 
-    def _note_plan(self, index: int, answer: Mapping[str, object], plan: int) -> None:
-        """Fill in the properties that an answer has from its plan.
+    def _note_choice(self, index: int, answer: Mapping[str, object], plan: int) -> None:
+        """Fill in the channel that an answer chose. It stays NONE_MADE if there was no choice.
 
         `index` is the answer's position in this object's arrays, and `plan` the plan's in `plans`.
         """
-        plans = self.plans
-        self.sender[index] = plans.sender[plan]
-        # Several snapshots of a timeline share a plan, and the outcome says which was in force.
-        in_force = str(answer[c.SNAPSHOT_ID])
-        self.snapshot[index] = self.snapshot_indexes.get(in_force, int(plans.snapshot[plan]))
-        self.choice[index] = plans.first_choice[plan]
-        self.bind_default[index] = plans.bind_default[plan]
-        self.is_publication[index] = plans.is_publication[plan]
-        # Only a plan with nothing but a local route has a `local_route`.
-        self.is_local_only[index] = plans.local_route[plan] != NOT_CHOSEN
-
-    def _note_choice(self, index: int, answer: Mapping[str, object], plan: int) -> None:
-        """Fill in the channel that an answer chose. It stays NONE_MADE if there was no choice."""
         plans = self.plans
         # A bound message follows the route of an earlier one, and chooses nothing.
         if answer[c.BOUND]:

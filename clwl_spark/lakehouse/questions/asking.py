@@ -12,11 +12,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.covered_period import covered_period
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.questions import running
-from clwl_spark.lakehouse.questions.documents import (
-    answer_document,
-    questions_document,
-    views_document,
-)
+from clwl_spark.lakehouse.questions.documents import answer_document, question_json, view_json
 from clwl_spark.lakehouse.questions.running import QueryResult
 from clwl_spark.lakehouse.questions.sql import Question, find_question, with_kept_columns
 from clwl_spark.lakehouse.store.lake import Lake
@@ -68,7 +64,7 @@ class QuestionList:
 
     def to_json(self) -> dict[str, Any]:
         """Return the built-in SQL queries and what they read, for `clwl ask --json`."""
-        return questions_document(self.questions)
+        return {"questions": [question_json(question) for question in self.questions]}
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +75,7 @@ class ViewList:
 
     def to_json(self) -> dict[str, Any]:
         """Return the built-in SQL views and their columns, for `clwl ask --views --json`."""
-        return views_document(self.views)
+        return {"views": [view_json(view) for view in self.views.values()]}
 
 
 def run_questions(context: Context, questions: Sequence[Question], limit: int) -> list[QueryResult]:

@@ -1,6 +1,5 @@
 """The built-in queries, their answers and the views, as JSON."""
 
-from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
@@ -27,12 +26,7 @@ def answer_document(answer: QueryResult) -> dict[str, Any]:
     }
 
 
-def questions_document(questions: Iterable[Question]) -> dict[str, Any]:
-    """Return the built-in SQL queries for --json, with the views and tables that each reads."""
-    return {"questions": [_question_json(question) for question in questions]}
-
-
-def _question_json(question: Question) -> dict[str, Any]:
+def question_json(question: Question) -> dict[str, Any]:
     return {
         "name": question.name,
         "question": question.question,
@@ -42,12 +36,7 @@ def _question_json(question: Question) -> dict[str, Any]:
     }
 
 
-def views_document(views: Mapping[str, View]) -> dict[str, Any]:
-    """Return the built-in SQL views for --json, with their columns and sources."""
-    return {"views": [_view_json(view) for view in views.values()]}
-
-
-def _view_json(view: View) -> dict[str, Any]:
+def view_json(view: View) -> dict[str, Any]:
     return {
         "name": view.name,
         "title": view.title,

@@ -10,10 +10,11 @@ columns to a query of `puts`.
 import glob
 import json
 import re
+import textwrap
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, tzinfo
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -183,7 +184,7 @@ def _timestamp_literal(at: datetime) -> str:
     return f"TIMESTAMP '{at.astimezone(UTC).replace(tzinfo=None).isoformat(' ')}'"
 
 
-_COMMENT_WIDTH: Final = 98
+_COMMENT_WIDTH: Final = 97
 _TYPES: Final[Mapping[str, str]] = {
     "string": "VARCHAR",
     "bigint": "BIGINT",
@@ -218,7 +219,7 @@ def question_script(
             "hop_coverage."
         )
     body = [*map(_create_view_sql, required_views(question.sql)), f"{question.sql};\n"]
-    return _script(head, body, partial(_table_statements, lake, ledger), span, zone)
+    return _script(head, body, lake, ledger, span, zone)
 
 
 def views_script(
@@ -234,17 +235,11 @@ def views_script(
     """
     head = _comment_lines("The views used by the `clwl ask` questions.")
     views = views_with(kept or {}, DUCKDB).values()
-    return _script(
-        head, [*map(_create_view_sql, views)], partial(_table_statements, lake, ledger), span, zone
-    )
+    return _script(head, [*map(_create_view_sql, views)], lake, ledger, span, zone)
 
 
 def _script(
-    head: list[str],
-    body: list[str],
-    open_tables: Callable[[list[str]], list[str]],
-    span: TimeSpan,
-    zone: tzinfo,
+    head: list[str], body: list[str], lake: str, ledger: Ledger | None, span: TimeSpan, zone: tzinfo
 ) -> str:
     """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`."""
     tables = required_tables(*body)
@@ -261,7 +256,7 @@ def _script(
     ]
     # Replace the names of those tables with the names of their views.
     body = [duckdb_sql(with_sources(statement, limited), zone) for statement in body]
-    return "\n".join([*head, *open_tables(tables), *periods, *body])
+    return "\n".join([*head, *_table_statements(lake, ledger, tables), *periods, *body])
 
 
 def empty_table_sql(table: Table) -> str:
@@ -331,9 +326,5 @@ def _create_view_sql(view: View) -> str:
 
 
 def _comment_lines(text: str) -> list[str]:
-    lines = [""]
-    for word in text.split():
-        if len(lines[-1]) + len(word) >= _COMMENT_WIDTH:
-            lines.append("")
-        lines[-1] += f" {word}"
-    return [f"--{line}" for line in lines]
+    lines = textwrap.wrap(" ".join(text.split()), _COMMENT_WIDTH, break_on_hyphens=False)
+    return [f"-- {line}" for line in lines]

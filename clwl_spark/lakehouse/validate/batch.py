@@ -224,8 +224,7 @@ class Batch:
 
     @property
     def _checksum(self) -> Column:
-        ignored = {c.RUN_ID, ENDING_ID}
-        names = other_than((*self._table.names, c.ERROR), *ignored)
+        names = other_than((*self._table.names, c.ERROR), c.RUN_ID, ENDING_ID)
         return F.sum(hash_columns(names).cast("decimal(28,0)"))
 
     @cached_property

@@ -39,13 +39,6 @@ class Summaries(NamedTuple):
     arrivals: Arrivals
 
 
-class FirstHopPlans(NamedTuple):
-    """`Replanned` with its members in Arrow, so that it can be pickled."""
-
-    requests: Mapping[int, Request]
-    members: pa.Table | None
-
-
 def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     """Combine each day's rows that differ only in their message; None if too many are left."""
     key = [*other_than(table.names, *_PER_MESSAGE), c.ROUTE_SOURCE]
@@ -58,10 +51,13 @@ def count_results(routed: DataFrame, table: Table) -> pa.Table | None:
     return rows if 0 < rows.num_rows < _MAX_ROWS else None
 
 
-def plan_first_hops(counted: pa.Table, router: Router) -> FirstHopPlans:
+def plan_first_hops(
+    counted: pa.Table, router: Router
+) -> tuple[Mapping[int, Request], pa.Table | None]:
+    """Return a `Replanned` with its members in Arrow, so that it can be pickled."""
     rows = frame_from_arrow(router.snapshots.source.spark, counted)
     requests, members = plan_again(router, _first_hops(rows))
-    return FirstHopPlans(requests, None if members is None else to_arrow(members))
+    return requests, None if members is None else to_arrow(members)
 
 
 def summarize(counted: pa.Table, source: TableSource) -> Summaries:

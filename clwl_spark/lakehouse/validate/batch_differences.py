@@ -167,8 +167,7 @@ class BatchComparison:
         # The detail lists each value that is not blank, such as "reason 0, dest_qmgr QM1".
         labelled_values = [
             F.concat(F.lit(f"{name} "), nullif(F.col(name).cast("string"), F.lit("")))
-            for name in columns
-            if name not in (c.QMGR, c.OBJECT_TYPE)
+            for name in other_than(columns, c.QMGR, c.OBJECT_TYPE)
         ]
         detail = F.concat_ws(", ", *labelled_values)
         return self._not_possible(rows, columns).withColumn(DETAIL, detail)

@@ -32,10 +32,6 @@ class TimeWindow:
     start: int
     end: int
 
-    @property
-    def micros(self) -> int:
-        return self.end - self.start
-
     def has(self, at: pd.Series) -> pd.Series:
         """Return which timestamps are inside the window."""
         return (at >= self.start) & (at < self.end)
@@ -246,7 +242,7 @@ def _administration_allowance(table: pd.DataFrame, window: TimeWindow) -> pd.Ser
     The rate comes from channels without application traffic. A transmission queue has the messages
     of each of its channels.
     """
-    hours = window.micros / HOUR
+    hours = (window.end - window.start) / HOUR
     is_channel = table[c.OBJECT_TYPE] == "CHANNEL"
     idle = table[is_channel & (table.tried == 0)].groupby(c.QMGR)["messages"]
     medians = idle.median()[idle.size() >= _IDLE_CHANNELS]

@@ -176,11 +176,9 @@ def _run_rule(rule: SqlRule, tables: GateInput, max_rows: int) -> GateResult:
 def require_evaluated(results: Sequence[GateResult]) -> None:
     """Raise InputError if a quality gate could not be evaluated, as with invalid SQL."""
     broken = [result for result in results if result.found.error]
-    if not broken:
-        return
-    first, *others = broken
-    and_others = and_more(len(others))
-    raise InputError(
-        f"the data quality check (gate) '{first.gate}'{and_others} could not be evaluated: "
-        f"{first.found.error}. The gate is in your --gates suite {first.suite!r}"
-    )
+    if broken:
+        first, *others = broken
+        raise InputError(
+            f"the data quality check (gate) '{first.gate}'{and_more(len(others))} could not be "
+            f"evaluated: {first.found.error}. The gate is in your --gates suite {first.suite!r}"
+        )

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import asdict, replace
 from functools import cache, partial
 from operator import attrgetter
 from typing import Final
@@ -101,10 +101,7 @@ def quarantine_findings(snapshot: Snapshot, rejects: Sequence[Reject]) -> list[F
         findings += memo_for([table]).get(("gates", table), partial(check_table, table, own))
 
     def check_rules() -> list[Finding]:
-        rows = [
-            {"file": reject.file, "line": reject.line, "text": reject.text, "reason": reject.reason}
-            for reject in rejects
-        ]
+        rows = [asdict(reject) for reject in rejects]
         schema = INGEST_REJECTS.arrow(INGEST_REJECTS.names)
         given = {INGEST_REJECTS.name: pa.Table.from_pylist(rows, schema)}
         return rule_failures(snapshot, [rule.id for rule in rules], given)

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.errors import SettingsError
-from clwl_spark.rows import without_keys
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.validate.library import ExpectationConfiguration, gx
@@ -17,7 +16,6 @@ META_KEY: Final = "clwl"
 GENERATED: Final = "generated"
 """Marks, in its `meta`, a suite that only describes clwl's gates and cannot be run."""
 _COLUMN_ARGUMENTS: Final = ("column", "column_A", "column_B", "column_list", "column_set")
-_REPORTING_ARGUMENTS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,10 +107,6 @@ def suite_from_file(content: Mapping[str, Any], where: str, stem: str) -> GxSuit
         where=where,
         alias=stem,
     )
-
-
-def arguments_of(configuration: ExpectationConfiguration) -> dict[str, Any]:
-    return without_keys(configuration.kwargs, _REPORTING_ARGUMENTS)
 
 
 def column_arguments(arguments: Mapping[str, Any]) -> list[tuple[str, str]]:

@@ -14,6 +14,7 @@ from clwl_spark.lakehouse.validate.conditions import columns_used
 from clwl_spark.lakehouse.validate.library import ExpectationValidationResult, GxExpectation
 from clwl_spark.lakehouse.validate.results import KEPT_ROWS
 from clwl_spark.lakehouse.validate.suites import Expectation
+from clwl_spark.mq.text.lists import among
 
 WEIGHT: Final = "messages"
 FAILING_GROUPS: Final = "unexpected_groups"
@@ -56,7 +57,7 @@ def merge_equal_rows(expectation: Expectation, frame: DataFrame, keys: Sequence[
     used = {use.column for use in columns_used(expectation) or ()}
     if not used or WEIGHT in used:
         return frame
-    kept = [column for column in frame.columns if column in used or column in keys]
+    kept = among(frame.columns, {*used, *keys})
     return frame.groupBy(*kept).agg(F.sum(WEIGHT).alias(WEIGHT))
 
 

@@ -6,7 +6,7 @@ same ID can have another plan, and because a hop without `via` has a round robin
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Final
 
 import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
@@ -66,22 +66,23 @@ def replan_for_gates(
     if not puts:
         return None, []
     rule_set = get_rule_set()
-    if not _has_same_exit(lake, rule_set):
+    exits = {name or "" for name in lake.in_memory(RUNS.name)["exit_function"].to_pylist()}
+    if len(exits) > 1 or any(exits) != (rule_set.exit_function is not None):
         return None, [_note("the lake was routed with another workload exit")]
 
-    planned = _plan_with_new_ids(lake, puts[:_MAX_PLANS], rule_set)
+    plan_rows, candidate_rows = _plan_with_new_ids(lake, puts[:_MAX_PLANS], rule_set)
     notes = []
     if len(puts) > _MAX_PLANS:
         notes.append(_note(f"they have over {_MAX_PLANS:,} plans"))
-    elif not planned.is_complete:
+    elif len(plan_rows) < len(puts):
         notes.append(_note("their snapshot is gone"))
-    if not planned.plans:
+    if not plan_rows:
         return None, notes
 
-    plans = frame_from_rows(lake.spark, planned.plans, ROUTE_PLANS.schema)
-    candidates = frame_from_rows(lake.spark, planned.candidates, ROUTE_CANDIDATES.schema)
+    plans = frame_from_rows(lake.spark, plan_rows, ROUTE_PLANS.schema)
+    candidates = frame_from_rows(lake.spark, candidate_rows, ROUTE_CANDIDATES.schema)
     as_puts = _as_puts(counts, hops, plans)
-    if any(plan[c.BIND_DEFAULT] == DefBind.GROUP for plan in planned.plans):
+    if any(plan[c.BIND_DEFAULT] == DefBind.GROUP for plan in plan_rows):
         unproven = _count_unproven(as_puts.where(c.BOUND), plans, candidates)
         if unproven:
             notes.append(
@@ -110,13 +111,9 @@ def _busiest_puts(hops: DataFrame) -> list[Row]:
     return [put.asDict() for put in ranked.take(_MAX_PLANS + 1)]
 
 
-class _PlanRows(NamedTuple):
-    plans: list[Row]
-    candidates: list[Row]
-    is_complete: bool
-
-
-def _plan_with_new_ids(lake: Lake, puts: Sequence[Row], rule_set: RuleSet) -> _PlanRows:
+def _plan_with_new_ids(
+    lake: Lake, puts: Sequence[Row], rule_set: RuleSet
+) -> tuple[list[Row], list[Row]]:
     plans = []
     candidates = []
     for put, planned in zip(puts, replan_hops(lake, puts, rule_set), strict=True):
@@ -124,7 +121,7 @@ def _plan_with_new_ids(lake: Lake, puts: Sequence[Row], rule_set: RuleSet) -> _P
             new_id = {c.PLAN_ID: put[_NEW_ID]}
             plans.append(planned.plan | new_id)
             candidates += [candidate | new_id for candidate in planned.candidates]
-    return _PlanRows(plans, candidates, is_complete=len(plans) == len(puts))
+    return plans, candidates
 
 
 def _has_no_choice(lake: Lake) -> Column:
@@ -159,13 +156,6 @@ def _count_unproven(bound: DataFrame, plans: DataFrame, candidates: DataFrame) -
     unproven = successful.join(allowed, [c.QMGR, c.OBJECT_NAME, c.DEST_QMGR], "left_anti")
     ((messages,),) = unproven.agg(F.sum(WEIGHT)).collect()
     return int(messages or 0)
-
-
-def _has_same_exit(lake: Lake, rule_set: RuleSet) -> bool:
-    """Return whether all runs had the same workload exit, and the rules have one if they did."""
-    runs = lake.read_or_empty(RUNS.name).select("exit_function").distinct()
-    exits = {name or "" for (name,) in runs.collect()}
-    return len(exits) <= 1 and any(exits) == (rule_set.exit_function is not None)
 
 
 def _note(why: str) -> str:

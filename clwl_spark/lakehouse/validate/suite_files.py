@@ -21,7 +21,6 @@ from clwl_spark.lakehouse.validate.gx_store import (
 from clwl_spark.lakehouse.validate.gx_suites import (
     GENERATED,
     GxSuite,
-    arguments_of,
     is_gx_suite,
     own_settings,
     suite_from_file,
@@ -30,12 +29,14 @@ from clwl_spark.lakehouse.validate.scopes import SCOPE_OF_TABLE, WITH_OWN_COLUMN
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.parsers import YamlError, load_json, load_yaml
 from clwl_spark.mq.text.small_files import read_small_text
+from clwl_spark.rows import without_keys
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.validate.library import ExpectationConfiguration
 
 _SUITE_SETTINGS: Final = ("table", "quarantine", "skip")
 _HOW_TO_SKIP: Final = 'If it is for other data, set its meta to {"clwl": {"skip": true}}'
+_REPORTING_ARGUMENTS: Final = ("batch_id", "result_format", "include_config", "catch_exceptions")
 _SUFFIXES: Final = (".yml", ".yaml", ".json")
 YamlPath = tuple[str | int, ...]
 """The keys and list positions that lead from the root to a value."""
@@ -111,8 +112,7 @@ def _convert_gx_suites(
         checked_tables.add(table)
         notes += [
             f"{suite.where}: the setting {key!r} is ignored: {did_you_mean(key, _SUITE_SETTINGS)}"
-            for key in own_settings(suite.meta)
-            if key not in _SUITE_SETTINGS
+            for key in other_than(own_settings(suite.meta), *_SUITE_SETTINGS)
         ]
         yield _as_document(suite, table)
     if for_other_data:
@@ -293,7 +293,7 @@ def _as_document(suite: GxSuite, table: str) -> SuiteDocument:
 
 
 def _as_entry(configuration: "ExpectationConfiguration", default_id: str) -> dict[str, Any]:
-    arguments = arguments_of(configuration)
+    arguments = without_keys(configuration.kwargs, _REPORTING_ARGUMENTS)
     listed = ", ".join(f"{name}={value}" for name, value in arguments.items())
     return {
         "id": default_id,

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeVar
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
@@ -241,13 +241,6 @@ def reads_paths(gate: Gate) -> bool:
     return not {"flows", "flow_routes", "hops", *LAKE_VIEWS}.isdisjoint(tables_read_by_gate(gate))
 
 
-class _Suite(NamedTuple):
-    """A suite's validated definition, and the document that knows its lines."""
-
-    document: SuiteDocument
-    definition: SuiteWords
-
-
 def load_gates(  # noqa: PLR0913
     scope: GateScope,
     added: Sequence[Path | GxSuite] = (),
@@ -278,10 +271,10 @@ def load_gates(  # noqa: PLR0913
     assertions = [document.name for document in documents if document.has_assertions]
     if assertions and not runs_assertions:
         notes.append(f"Not evaluated: {', '.join(assertions)}. {_ASSERTION_COMMANDS}")
-    suites = [_Suite(each, _validate_suite(each)) for each in documents if not each.has_assertions]
+    suites = [(each, _validate_suite(each)) for each in documents if not each.has_assertions]
     overrides = _severity_overrides(suites)
     if not has_batch:
-        suites = [suite for suite in suites if suite.definition.suite != _BATCH_SUITE]
+        suites = [(document, suite) for document, suite in suites if suite.suite != _BATCH_SUITE]
 
     # Only `validate` runs an expectation on the lake's other tables along with a snapshot.
     goes_by_table = is_daily or is_lint or not has_lake
@@ -375,16 +368,13 @@ def _suite_error(document: SuiteDocument, error: ValidationError) -> SettingsErr
     path: YamlPath = first["loc"]
     where = document.where(path)
     if unknown_keys:
-        hint = did_you_mean(str(path[-1]), _allowed_keys(path))
+        models: dict[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
+        model = models.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
+        allowed = [info.alias or name for name, info in model.model_fields.items()]
+        hint = did_you_mean(str(path[-1]), allowed)
         return SettingsError(f"{where}: unknown key {path[-1]!r}: {hint}")
     dotted = ".".join(str(part) for part in path) or "the file"
     return SettingsError(f"{where}: {dotted}: {first['msg']}")
-
-
-def _allowed_keys(path: YamlPath) -> list[str]:
-    models: Mapping[str, type[BaseModel]] = {"expectations": ExpectationWords, "rules": RuleWords}
-    model = models.get(str(path[0]), SuiteWords) if len(path) > 1 else SuiteWords
-    return [info.alias or name for name, info in model.model_fields.items()]
 
 
 def _expectations_in(document: SuiteDocument, suite: SuiteWords) -> list[Expectation]:
@@ -431,7 +421,9 @@ def _with_quarantine_of(suite: SuiteWords, gate: _AnyGate) -> _AnyGate:
     return replace(gate, words=gate.words.model_copy(update={"quarantine": False}))
 
 
-def _severity_overrides(suites: Sequence[_Suite]) -> dict[str, SuiteWords]:
+def _severity_overrides(
+    suites: Sequence[tuple[SuiteDocument, SuiteWords]],
+) -> dict[str, SuiteWords]:
     """Return, by gate, the last suite whose `severities:` list it. Raise for an unknown gate."""
     known_ids = [gate.id for _, suite in suites for gate in (*suite.expectations, *suite.rules)]
     overrides = {}

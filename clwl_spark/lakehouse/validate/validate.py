@@ -106,7 +106,6 @@ from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
 from clwl_spark.tables.timestamps import DAY, optional_datetime
-from clwl_spark.time_options import TimeSpan
 
 _ARRIVED: Final = "outcomes.arrived"
 _GATES_ON_CHOICES: Final = {
@@ -492,7 +491,9 @@ def _run_outcome_gates(
         times = to_arrow(
             words.agg(F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
         )
-    period = _period_of(times, Lake.of(source).span)
+    first_put = optional_datetime(pc.min(times[FIRST_PUT]).as_py())
+    last_put = optional_datetime(pc.max(times[LAST_PUT]).as_py())
+    period = CoveredPeriod(Lake.of(source).span, first_put, last_put)
 
     rows = SnapshotRows(arrow, frames)
     inputs = GateInput(source, rows.arrow, frames, OUTCOME_VIEWS, OUTCOME_INDEXES)
@@ -505,12 +506,6 @@ def _run_outcome_gates(
         why = "no path is known to its end. Route with hops, and ingest every queue manager"
         report = report.without(_ARRIVED, why)
     return replace(report, period=period, arrivals=arrivals)
-
-
-def _period_of(times: pa.Table, span: TimeSpan) -> CoveredPeriod:
-    extremes = (pc.min(times[FIRST_PUT]).as_py(), pc.max(times[LAST_PUT]).as_py())
-    first, last = (optional_datetime(micros) for micros in extremes)
-    return CoveredPeriod(span, first, last)
 
 
 def evaluate_gates(

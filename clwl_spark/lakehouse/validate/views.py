@@ -29,7 +29,7 @@ from clwl_spark.lakehouse.validate.conditions import required_values
 from clwl_spark.lakehouse.validate.engines import SqlView
 from clwl_spark.lakehouse.validate.scopes import PATH_TABLE_COLUMNS
 from clwl_spark.lakehouse.validate.suites import Gates, tables_read_by_gate
-from clwl_spark.mq.text.lists import among
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
@@ -65,7 +65,6 @@ from clwl_spark.tables import (
     MESSAGES,
     QUEUE_MANAGERS,
     QUEUE_STATUS,
-    SNAPSHOTS,
     TABLES,
     TOPOLOGY,
     Table,
@@ -93,11 +92,7 @@ def has_no_ordered_messages(lake: TableSource) -> bool:
         return True
     if not lake.is_local:
         return not lake.exists(MESSAGES.name)
-    # This returns None if there is any such message, and also if it cannot find out.
-    ordered = lake.few_in_memory(
-        MESSAGES.name, c.LOGICAL_ORDER, [True], most=0, names=[c.LOGICAL_ORDER]
-    )
-    return ordered is not None
+    return lake.is_known_without(MESSAGES.name, c.LOGICAL_ORDER, [True])
 
 
 def count_ordered_messages(lake: TableSource) -> DataFrame:
@@ -112,10 +107,9 @@ def count_ordered_messages(lake: TableSource) -> DataFrame:
     is_topic = F.coalesce(c.OBJECT_TYPE, F.lit("")) == ObjectType.TOPIC.value
     # A filter on the bare column lets Parquet's statistics skip row groups without such messages.
     ordered = messages.where(F.col(c.LOGICAL_ORDER) & ~is_topic)
-    object_qmgr = F.coalesce(c.OBJECT_QMGR, F.lit("")).alias(c.OBJECT_QMGR)
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value)).alias(c.BIND)
     in_group = F.col(c.GROUP_ID).isNotNull().alias(_IN_GROUP)
-    key = (c.QMGR, c.OBJECT_NAME, object_qmgr, bind, in_group)
+    key = (c.QMGR, c.OBJECT_NAME, blank_if_null(c.OBJECT_QMGR), bind, in_group)
     return ordered.groupBy(*key).agg(F.count("*").alias(_MESSAGES))
 
 
@@ -427,9 +421,10 @@ def _read_snapshot_tables(
 
 
 def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
-    heads = snapshot_catalog(lake).ordered if lake.exists(SNAPSHOTS.name) else ()
-    start = next((head.valid_from for head in heads if head.snapshot_id == snapshot_id), None)
-    earlier = None if start is None else snapshot_catalog(lake).in_force(start - 1)
+    catalog = snapshot_catalog(lake, or_empty=True)
+    starts = {head.snapshot_id: head.valid_from for head in catalog.ordered}
+    start = starts.get(snapshot_id)
+    earlier = None if start is None else catalog.in_force(start - 1)
     if earlier is None:
         return lambda name: lake.declared_schema(name).empty_table()
     return Snapshot.of(lake, earlier).select
@@ -595,7 +590,8 @@ def _select_with_defaults(table: Table, name: str) -> str:
     expressions = []
     for column in table.columns:
         if column.name in defaults:
-            default = _sql_literal(defaults[column.name])
+            value = defaults[column.name]
+            default = f"'{value}'" if isinstance(value, str) else str(value).upper()
             expressions.append(f"COALESCE({column.name}, {default}) AS {column.name}")
         elif column.type == "string" and column.name not in (c.SOURCE, c.QMTYPE):
             expressions.append(f"COALESCE(`{column.name}`, '') AS `{column.name}`")
@@ -605,9 +601,7 @@ def _select_with_defaults(table: Table, name: str) -> str:
 
 
 def _select_one_row_per_object(table: Table, name: str) -> str:
-    names = [
-        column.name for column in table.columns if column.name not in (c.OBSERVER, c.SNAPSHOT_ID)
-    ]
+    names = other_than(table.names, c.OBSERVER, c.SNAPSHOT_ID)
     keys = among(table.keys, names)
     columns = ", ".join(names)
     return (
@@ -616,12 +610,6 @@ def _select_one_row_per_object(table: Table, name: str) -> str:
         f"WHEN observer = qmgr THEN 1 ELSE 2 END, observer) AS rank_of_view "
         f"FROM {name}_as_seen) AS ranked WHERE rank_of_view = 1"
     )
-
-
-def _sql_literal(value: bool | float | str) -> str:  # noqa: FBT001  (a default's value)
-    if isinstance(value, bool):
-        return str(value).upper()
-    return f"'{value}'" if isinstance(value, str) else str(value)
 
 
 _WIDTH: Final = 264
@@ -707,7 +695,7 @@ SNAPSHOT_INDEXES: Final = {
 }
 """The columns that rules join on. Without them, SQLite would build an index for each row."""
 TABLE_KEYS: Final = {
-    table.name: tuple(key for key in (table.keys or table.names) if key != c.SNAPSHOT_ID)
+    table.name: tuple(other_than(table.keys or table.names, c.SNAPSHOT_ID))
     for table in TABLES.values()
 }
 """The columns that identify a row of each table within a snapshot."""
