@@ -167,28 +167,19 @@ def is_in_lake(
         return is_stored
     for start in range(0, len(to_check), _LOOKUP_ROWS):
         rows = to_check[start : start + _LOOKUP_ROWS]
-        is_stored[_stored_among(lake, tables, keys, rows, without)] = True
+        wanted = keys.take(pa.array(rows))
+        times = pc.min_max(wanted[c.PUT_TIME]).as_py()
+        period = (times["min"], times["max"])
+        stored: list[pa.Table] = []
+        for table in tables:
+            stored += read_rows_in_period(lake, table, keys.column_names, period, without)
+        if stored:
+            existing = pa.concat_tables(stored).cast(keys.schema)
+            matches = wanted.append_column(_ROW, pa.array(rows)).join(
+                existing, keys.column_names, join_type="left semi", use_threads=False
+            )
+            is_stored[matches[_ROW].to_numpy()] = True
     return is_stored
-
-
-def _stored_among(
-    lake: Lake, tables: Sequence[str], keys: pa.Table, rows: Longs, without: Sequence[str]
-) -> Longs:
-    """Return those of the indices `rows` whose row of `keys` is in one of the lake's `tables`."""
-    wanted = keys.take(pa.array(rows))
-    times = pc.min_max(wanted[c.PUT_TIME]).as_py()
-    period = (times["min"], times["max"])
-    stored: list[pa.Table] = []
-    for table in tables:
-        stored += read_rows_in_period(lake, table, keys.column_names, period, without)
-    if not stored:
-        return rows[:0]
-    existing = pa.concat_tables(stored).cast(keys.schema)
-    matches = wanted.append_column(_ROW, pa.array(rows)).join(
-        existing, keys.column_names, join_type="left semi", use_threads=False
-    )
-    indices: Longs = matches[_ROW].to_numpy()
-    return indices
 
 
 _NO_MESSAGE: Final = -1

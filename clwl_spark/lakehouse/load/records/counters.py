@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import groupby, pairwise
 from operator import itemgetter
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import numpy as np
 import pyarrow as pa
@@ -145,10 +145,10 @@ def counts_from_readings(lake: Lake, fresh: pa.Table) -> ReadingCounts:
     read_once = 0
     restarts = 0
     for history in _group_by_counter(readings):
-        differences = _differences(history, new)
-        touched.update(map(_count_key, differences.counts))
-        restarts += differences.restarts
-        if len(history) == 1 and _reading_key(history[0]) in new and not differences.counts:
+        counts, restarts_of_counter = _differences(history, new)
+        touched.update(map(_count_key, counts))
+        restarts += restarts_of_counter
+        if len(history) == 1 and _reading_key(history[0]) in new and not counts:
             read_once += 1
 
     # Several counters can add up to one count, and a written count replaces the stored one. So
@@ -177,19 +177,15 @@ def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dic
     totals: dict[tuple[Any, ...], Row] = {}
     for history in _group_by_counter(readings):
         # With `readings` as the second argument, every pair of readings is used.
-        for count in _differences(history, readings).counts:
+        counts, _ = _differences(history, readings)
+        for count in counts:
             # Several counters can give a count for one object and interval.
             total = totals.setdefault(_count_key(count), count | {COUNT: 0})
             total[COUNT] = min(total[COUNT] + count[COUNT], MAX_COUNT)
     return totals
 
 
-class _Differences(NamedTuple):
-    counts: list[Row]
-    restarts: int
-
-
-def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
+def _differences(history: list[Row], fresh: Container[Any]) -> tuple[list[Row], int]:
     """Derive message counts by subtracting one counter's consecutive readings.
 
     The result also has the number of restarts. `history` has the readings in time order, and
@@ -212,7 +208,7 @@ def _differences(history: list[Row], fresh: Container[Any]) -> _Differences:
             # If the restart were earlier than the reading before, the counts would overlap.
             if after[loading.BEGAN] and after[loading.BEGAN] >= before[loading.AT]:
                 counts += _count_since_start(after)
-    return _Differences(counts, restarts)
+    return counts, restarts
 
 
 def _count_between(before: Row, after: Row) -> Iterator[Row]:

@@ -123,17 +123,10 @@ def compare_puts(
     tallies = dict(zip(conditions, map(_as_tally, totals), strict=True))
 
     new = tallies["new"]
-    newest = tallies["newest"]
+    newest = tallies.pop("newest")
     moved = _find_moved(rows, newest_version, newest.first) if new and newest else None
-    return Comparison(
-        new_puts=rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH),
-        new=new,
-        stored=tallies["stored"],
-        known=tallies["known"],
-        changed=tallies["changed"],
-        relabelled=tallies["relabelled"],
-        moved=moved,
-    )
+    new_puts = rows.where(is_new).drop(_ID, _NUMBER, _KEPT, _MATCH)
+    return Comparison(new_puts, moved=moved, **tallies)
 
 
 def _with_matches(rows: DataFrame) -> DataFrame:

@@ -603,10 +603,10 @@ def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
     message = F.col(ID)
     # The busy sender's share is counted in steps of 1/10,000, so that integers suffice.
     hot_parts = round(spec.hot_sender * _HOT_SCALE)
-    if hot_parts == 0 or spec.sender_count == 1:
-        return _assign_round_robin(numbered, spec.sender_count)
-    if hot_parts == _HOT_SCALE:
-        return _assign_round_robin(numbered, 1)
+    senders = 1 if hot_parts == _HOT_SCALE else spec.sender_count
+    if hot_parts == 0 or senders == 1:
+        sequence = floor_div(message, senders) + F.lit(1)
+        return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
 
     # A message is the busy sender's if it raises that sender's share to the next whole number.
     hot_before = floor_div(message * F.lit(hot_parts), _HOT_SCALE)
@@ -618,12 +618,6 @@ def _assign_senders(numbered: DataFrame, spec: GenerateSpec) -> DataFrame:
     earlier_puts = F.when(is_hot, hot_before).otherwise(floor_div(others_before, other_senders))
     sequence = earlier_puts + F.lit(1)
     return numbered.withColumns({_SENDER: sender, c.PUT_SEQ: sequence})
-
-
-def _assign_round_robin(numbered: DataFrame, senders: int) -> DataFrame:
-    message = F.col(ID)
-    sequence = floor_div(message, senders) + F.lit(1)
-    return numbered.withColumns({_SENDER: message % F.lit(senders), c.PUT_SEQ: sequence})
 
 
 def _assign_opens(sent: DataFrame, spec: GenerateSpec) -> DataFrame:

@@ -7,7 +7,7 @@ is "split" when a new reading falls within its interval, and is then replaced by
 
 import hashlib
 import uuid
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime, timedelta
 from functools import reduce
@@ -165,7 +165,14 @@ def _covered_counts(
     to 0 puts, so that `loads` records it as done.
     """
     split_with_puts = [count for count in split if loaded.has(count_hash(count), size=0)]
-    return dict.fromkeys(map(count_hash, _counts_within(split_with_puts, counts)), 0)
+    queue_of = itemgetter(c.QMGR, c.OBJECT_NAME)
+    by_queue = group_by(split_with_puts, queue_of)
+    covered = {}
+    for count in counts:
+        outers = by_queue.get(queue_of(count), ())
+        if any(outer[FROM] <= count[FROM] and count[TO] <= outer[TO] for outer in outers):
+            covered[count_hash(count)] = 0
+    return covered
 
 
 def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
@@ -197,15 +204,6 @@ def _why_no_puts(counts: Sequence[Row], stored: int) -> str:
     if stored:
         return "no count lies entirely within --since and --until"
     return "there are no counts. Load queue statistics or accounting, or two readings of a counter"
-
-
-def _counts_within(outer_counts: Iterable[Row], rows: Iterable[Row]) -> Iterator[Row]:
-    queue_of = itemgetter(c.QMGR, c.OBJECT_NAME)
-    by_queue = group_by(outer_counts, queue_of)
-    for row in rows:
-        outers = by_queue.get(queue_of(row), ())
-        if any(outer[FROM] <= row[FROM] and row[TO] <= outer[TO] for outer in outers):
-            yield row
 
 
 def keep_last_per_key(rows: pa.Table, name: str) -> pa.Table:
