@@ -26,11 +26,11 @@ from clwl_spark.mq.vocabulary import LARGEST_STEP, ClusterRoute, ObjectType, Que
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.network import one_of
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.paths.verdicts import assess
 from clwl_spark.rows import Row, group_by
-from clwl_spark.snapshots.snapshot import Condition, is_in
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames
 from clwl_spark.tables import CLUSTER_CHANNELS
 from clwl_spark.tables import columns as c
@@ -128,11 +128,28 @@ def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Ad
     after = _first_hop_shares(changed, puts)
 
     others = _other_objects_moved(put, before, after)
-    shares = _share_rows(ratio, before[put], after[put])
+    shares = [
+        {
+            c.DEST_QMGR: host,
+            "wanted": part / sum(ratio.values()),
+            _BEFORE: before[put].get(host, 0.0),
+            _AFTER: after[put].get(host, 0.0),
+        }
+        for host, part in ratio.items()
+    ]
     # Count this put and the others that have a route to one of the hosts.
     objects = sum(other == put or not ratio.keys().isdisjoint(before[other]) for other in before)
     flow = changed.flow(Put.of(request))
-    weights = _weight_rows(current, advised)
+    weights = [
+        {
+            c.DEST_QMGR: host,
+            c.CHANNEL: channel,
+            c.CLWLWGHT: current[host, channel],
+            "advised": weight,
+            "step": LARGEST_STEP // weight,
+        }
+        for (host, channel), weight in sorted(advised.items())
+    ]
     return Advice(snapshot_id, put, ratio, weights, error, shares, others, objects, flow)
 
 
@@ -155,39 +172,11 @@ def _best_weights(
     return advised, nearest.error
 
 
-def _weight_rows(current: Mapping[Channel, int], advised: Mapping[Channel, int]) -> list[Row]:
-    return [
-        {
-            c.DEST_QMGR: host,
-            c.CHANNEL: channel,
-            c.CLWLWGHT: current[host, channel],
-            "advised": weight,
-            "step": LARGEST_STEP // weight,
-        }
-        for (host, channel), weight in sorted(advised.items())
-    ]
-
-
-def _share_rows(
-    ratio: Mapping[str, int], before: Mapping[str, float], after: Mapping[str, float]
-) -> list[Row]:
-    total = sum(ratio.values())
-    return [
-        {
-            c.DEST_QMGR: host,
-            "wanted": part / total,
-            _BEFORE: before.get(host, 0.0),
-            _AFTER: after.get(host, 0.0),
-        }
-        for host, part in ratio.items()
-    ]
-
-
 def with_weights(paths: Paths, weights: Mapping[Channel, int]) -> Paths:
     """Return a route predictor (`Paths`) for a copy of the configuration with these CLWLWGHTs."""
     snapshot = paths.network.snapshot
     table = CLUSTER_CHANNELS.name
-    of_hosts: Condition = lambda col: is_in(col(c.QMGR), {host for host, _ in weights})  # noqa: E731
+    of_hosts = one_of(c.QMGR, {host for host, _ in weights})
     rows = [
         row | {c.CLWLWGHT: weights.get((row[c.QMGR], row[c.CHANNEL]), row[c.CLWLWGHT])}
         for row in snapshot.select(table, of_hosts).to_pylist()
@@ -204,26 +193,6 @@ def with_replayed_shares(advice: Advice, routes: Sequence[Row]) -> Advice:
     """
     put = advice.put
     channels = {row[c.CHANNEL] for row in advice.weights}
-    received, rivals = _count_replayed(put, channels, routes)
-    total = received.total()
-    if not total:
-        warning = (
-            f"these shares may not hold: {_describe_rivals(put, rivals)}. Load messages to "
-            f"{put.object_name} to test them"
-        )
-        return replace(advice, warnings=[warning] if rivals else [])
-
-    shares = [row | {REPLAYED: received[row[c.DEST_QMGR]] / total} for row in advice.shares]
-    worst = max(shares, key=_replay_gap)
-    # An unfinished round leaves a few messages unevenly divided.
-    holds = _replay_gap(worst) <= max(_TOLERANCE, len(channels) / total)
-    warnings = [] if holds else [_replay_warning(put, worst, rivals)]
-    return replace(advice, shares=shares, warnings=warnings, replayed=total)
-
-
-def _count_replayed(
-    put: PutVolume, channels: set[str], routes: Sequence[Row]
-) -> tuple[Counter[str], set[str]]:
     received = Counter[str]()
     rivals = set()
     for route in routes:
@@ -235,7 +204,30 @@ def _count_replayed(
             received[route[c.DEST_QMGR]] += round(route[MESSAGE_COUNT])
         elif route[c.CHANNEL] in channels:
             rivals.add(route[c.OBJECT_NAME])
-    return received, rivals
+    total = received.total()
+    if not total:
+        warning = (
+            f"these shares may not hold: {_describe_rivals(put, rivals)}. Load messages to "
+            f"{put.object_name} to test them"
+        )
+        return replace(advice, warnings=[warning] if rivals else [])
+
+    shares = [row | {REPLAYED: received[row[c.DEST_QMGR]] / total} for row in advice.shares]
+    worst = max(shares, key=_replay_gap)
+    # An unfinished round leaves a few messages unevenly divided.
+    if _replay_gap(worst) <= max(_TOLERANCE, len(channels) / total):
+        return replace(advice, shares=shares, warnings=[], replayed=total)
+    why = "Weights do not divide messages that are bound to one host"
+    if rivals:
+        why = (
+            f"{_describe_rivals(put, rivals)}. Give {put.object_name} a cluster with its own "
+            "CLUSRCVR channels"
+        )
+    warning = (
+        f"these shares do not hold for the loaded traffic: in a replay, {worst[c.DEST_QMGR]} gets "
+        f"{worst[REPLAYED]:.1%} of {put.object_name}, not {worst[_AFTER]:.1%}. {why}"
+    )
+    return replace(advice, shares=shares, warnings=[warning], replayed=total)
 
 
 def _replay_gap(host_row: Row) -> float:
@@ -246,19 +238,6 @@ def _describe_rivals(put: PutVolume, rivals: set[str]) -> str:
     return (
         f"{put.qmgr}'s puts to {join_names(rivals)} use the same channels, which MQ balances as "
         "a whole"
-    )
-
-
-def _replay_warning(put: PutVolume, worst: Row, rivals: set[str]) -> str:
-    why = "Weights do not divide messages that are bound to one host"
-    if rivals:
-        why = (
-            f"{_describe_rivals(put, rivals)}. Give {put.object_name} a cluster with its own "
-            "CLUSRCVR channels"
-        )
-    return (
-        f"these shares do not hold for the loaded traffic: in a replay, {worst[c.DEST_QMGR]} gets "
-        f"{worst[REPLAYED]:.1%} of {put.object_name}, not {worst[_AFTER]:.1%}. {why}"
     )
 
 

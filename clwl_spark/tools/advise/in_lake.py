@@ -40,11 +40,19 @@ def advise_weights_in_lake(
     stored_puts = count_puts(context.lake, paths)
     # Test the advice on the stored messages that use this queue manager's channels. If it forwards
     # any, the messages of all senders must be replayed. Otherwise its own are enough.
-    if _forwards_any(qmgr, stored_puts, paths):
-        return _with_replay(context, advice, paths, qmgr, only_sender="")
-    if any(stored.qmgr == qmgr for stored in stored_puts):
-        return _with_replay(context, advice, paths, qmgr, only_sender=qmgr)
-    return advice
+    forwards = _forwards_any(qmgr, stored_puts, paths)
+    if not (forwards or any(stored.qmgr == qmgr for stored in stored_puts)):
+        return advice
+
+    advised = {(row[c.DEST_QMGR], row[c.CHANNEL]): row["advised"] for row in advice.weights}
+    changed = weights.with_weights(paths, advised)
+    try:
+        options = route_options(context.settings)
+        routed = replay.replay_traffic(context.lake, changed, options, "" if forwards else qmgr)
+    except ClwlError as error:
+        return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
+    own = without_deliveries(routed.routes.filter(pc.field(c.QMGR) == qmgr))
+    return weights.with_replayed_shares(advice, own.to_pylist())
 
 
 def _forwards_any(qmgr: str, puts: Iterable[Put], paths: Paths) -> bool:
@@ -55,21 +63,3 @@ def _forwards_any(qmgr: str, puts: Iterable[Put], paths: Paths) -> bool:
     return any(
         flow_hop.hop.place.qmgr == qmgr and flow_hop.crossings for flow_hop in later_flow_hops
     )
-
-
-def _with_replay(
-    context: Context, advice: Advice, paths: Paths, qmgr: str, *, only_sender: str
-) -> Advice:
-    """Replay the lake's messages with the advised weights, and add the shares of `qmgr`'s routes.
-
-    `only_sender` limits the replay to the messages that one queue manager put; '' means all.
-    """
-    advised = {(row[c.DEST_QMGR], row[c.CHANNEL]): row["advised"] for row in advice.weights}
-    changed = weights.with_weights(paths, advised)
-    try:
-        options = route_options(context.settings)
-        routed = replay.replay_traffic(context.lake, changed, options, only_sender)
-    except ClwlError as error:
-        return replace(advice, warnings=[f"{qmgr}'s other traffic was not simulated: {error}"])
-    own = without_deliveries(routed.routes.filter(pc.field(c.QMGR) == qmgr))
-    return weights.with_replayed_shares(advice, own.to_pylist())

@@ -30,7 +30,7 @@ from clwl_spark.mq.algorithm.rules import RECENTLY_USED
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, End, QmType, QueueType
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Hop, Put
+from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row, group_by
@@ -138,7 +138,9 @@ def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
     definitions = _host_definitions(path, rows)
     on_hosts = group_by(definitions, itemgetter(c.QUEUE))
     chosen = {queue: _majority_rows(models) for queue, models in sorted(on_hosts.items())}
-    outvoted = _outvoted_targets(definitions, chosen.values())
+    # If ORDERS is an alias for A on two hosts and for B on one, the target B is outvoted.
+    targets = {row[c.TARGET] for row in definitions if row[c.QTYPE] == QueueType.QALIAS}
+    outvoted = targets - {models[0][c.TARGET] for models in chosen.values()}
     needs: list[Need] = []
     for queue, models in chosen.items():
         # The new host needs the target of an outvoted alias only if that queue is shared itself.
@@ -157,16 +159,6 @@ def _is_shared(definitions: Iterable[Row]) -> bool:
 
 def _clusters_of(definitions: Iterable[Row]) -> set[str]:
     return {row[c.CLUSTER] for row in definitions} - {""}
-
-
-def _outvoted_targets(definitions: Iterable[Row], chosen: Iterable[Sequence[Row]]) -> set[str]:
-    """Return the alias targets that only a minority of the current hosts use.
-
-    For example, if ORDERS is an alias for A on two hosts and for B on one, the result is B.
-    `definitions` are all of the hosts' rows, and `chosen` has the majority's rows for each name.
-    """
-    targets = {row[c.TARGET] for row in definitions if row[c.QTYPE] == QueueType.QALIAS}
-    return targets - {models[0][c.TARGET] for models in chosen}
 
 
 def _match_queue(
@@ -385,21 +377,15 @@ def channel_needs(
         else:
             name = _unused_channel_name(cluster, new, taken)
             taken.add(name)
-            needs.append(_define_receiver(new, name, cluster, host_rows))
+            higher = _higher_attributes(host_rows, [_MQ_DEFAULTS])
+            # `...` becomes a placeholder to fill in.
+            command = commands.define(
+                "CHANNEL", name, CHLTYPE="CLUSRCVR", CONNAME=..., CLUSTER=cluster, **higher
+            )
+            needs.append(Need(new, command, f"{new} is not in cluster {cluster}"))
     # The new host needs a CLUSSDR only in the clusters where it has no channel of either kind.
     absent = sorted(set(clusters) - set(existing) - {row[c.CLUSTER] for row in senders})
     return [*needs, *_cluster_sender_needs(new, absent, channels, senders)]
-
-
-def _define_receiver(new: str, name: str, cluster: str, host_rows: Sequence[Row]) -> Need:
-    # `...` becomes a placeholder to fill in.
-    attributes = {
-        "CONNAME": ...,
-        "CLUSTER": cluster,
-        **_higher_attributes(host_rows, [_MQ_DEFAULTS]),
-    }
-    command = commands.define("CHANNEL", name, CHLTYPE="CLUSRCVR", **attributes)
-    return Need(new, command, f"{new} is not in cluster {cluster}")
 
 
 def _alter_existing_channel(existing: Sequence[Row], host_rows: Sequence[Row]) -> Iterator[Need]:
@@ -454,24 +440,18 @@ def _cluster_sender_needs(
     # One CLUSSDR serves all clusters that share a repository's channel.
     by_repository: dict[_Repository, list[str]] = {}
     for cluster in clusters:
-        repository = _first_repository(cluster, channels)
-        if repository:
-            by_repository.setdefault(repository, []).append(cluster)
+        repositories = [
+            _Repository(row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "")
+            for row in channels
+            if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
+        ]
+        if repositories:
+            by_repository.setdefault(min(repositories), []).append(cluster)
         else:
             why = f"define a CLUSSDR to a full repository of {cluster}; the snapshot shows none"
             yield Need(new, "", why)
     for repository, its_clusters in by_repository.items():
         yield from _connect_to_repository(new, repository, its_clusters, senders)
-
-
-def _first_repository(cluster: str, channels: Sequence[Row]) -> _Repository | None:
-    """Return the first by name of a cluster's full repositories; None if `channels` shows none."""
-    repositories = (
-        _Repository(row[c.QMGR], row[c.CHANNEL], row[c.CONNAME] or "")
-        for row in channels
-        if row[c.CLUSTER] == cluster and row[c.QMTYPE] == QmType.REPOS.value
-    )
-    return min(repositories, default=None)
 
 
 def _connect_to_repository(
@@ -525,25 +505,19 @@ def simulate_new_host(
 def _reasons_for_no_messages(flow: Flow, new: str, paths: Paths) -> Iterator[str]:
     yield from (ending.detail for ending in flow.eventual if ending.is_harm and ending.qmgr == new)
     for put in paths.flow_hops:
-        yield from _rule_against_host(put, new, paths)
-
-
-def _rule_against_host(put: Put, new: str, paths: Paths) -> Iterator[str]:
-    request = put.request(paths.network.snapshot_id)
-    plan = paths.plans[request]
-    algorithm = paths.rule_set.semantics.algorithm
-    reasons = elimination_reasons(plan.candidates, request.qmgr, request.via, algorithm)
-    # A candidate that no rule eliminated can only have been left out by CLWLMRUC.
-    on_host = [
-        (row[c.ELIMINATED_BY] or RECENTLY_USED, why)
-        for row, why in zip(plan.candidates, reasons, strict=True)
-        if row[c.DEST_QMGR] == new
-    ]
-    if on_host:
-        # Report the candidate that got furthest through the rules.
-        rule, why = max(on_host)
-        limit = f"CLWLMRUC({plan.clwlmruc}) on {request.qmgr} limits messages to the other hosts"
-        yield f"at {request.qmgr}, rule {rule}: {why or limit}"
+        plan = paths.plans[put.request(paths.network.snapshot_id)]
+        reasons = elimination_reasons(plan.candidates, put.qmgr, put.via, paths.rule_set.algorithm)
+        # A candidate that no rule eliminated can only have been left out by CLWLMRUC.
+        on_host = [
+            (row[c.ELIMINATED_BY] or RECENTLY_USED, why)
+            for row, why in zip(plan.candidates, reasons, strict=True)
+            if row[c.DEST_QMGR] == new
+        ]
+        if on_host:
+            # Report the candidate that got furthest through the rules.
+            rule, why = max(on_host)
+            limit = f"CLWLMRUC({plan.clwlmruc}) on {put.qmgr} limits messages to the other hosts"
+            yield f"at {put.qmgr}, rule {rule}: {why or limit}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -638,7 +612,12 @@ def _propose(
     queues = _owners_rows(on_path, c.QUEUE)
     queue_clusters = _clusters_of(_host_definitions(path, queues))
     # If the queue is not shared, the new host joins the clusters by which messages reach it now.
-    clusters = queue_clusters or _clusters_reaching(path.hosts, traced)
+    clusters = queue_clusters or {
+        route[c.CLUSTER]
+        for hop in traced.hops
+        for route in hop.routes
+        if not route[c.IS_LOCAL] and route[c.DEST_QMGR] in path.hosts
+    }
 
     is_relevant = F.col(c.CLUSTER).isin(sorted(clusters)) | (F.col(c.QMGR) == new)
     receivers = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)
@@ -681,7 +660,9 @@ def _current_path(traced: Trace) -> CurrentPath:
     names = {end.object_name for end in ends}
     visited = set()
     for hop in traced.hops:
-        names |= _names_resolved_at(hop)
+        names |= {hop.place.object_name, hop.place.object_qmgr}
+        for entry in hop.plan[c.RESOLUTION_PATH] or ():
+            names.update(entry.split("@"))  # An entry can have the form QUEUE@QMGR.
         visited.add(hop.place.qmgr)
     return CurrentPath(
         hosts=hosts,
@@ -689,15 +670,3 @@ def _current_path(traced: Trace) -> CurrentPath:
         others=frozenset(visited - hosts),
         asked_qmgr=traced.request.place.object_qmgr,
     )
-
-
-def _names_resolved_at(hop: Hop) -> set[str]:
-    names = {hop.place.object_name, hop.place.object_qmgr}
-    for entry in hop.plan[c.RESOLUTION_PATH] or ():
-        names.update(entry.split("@"))  # An entry can have the form QUEUE@QMGR.
-    return names
-
-
-def _clusters_reaching(hosts: frozenset[str], traced: Trace) -> set[str]:
-    routes = (route for hop in traced.hops for route in hop.routes if not route[c.IS_LOCAL])
-    return {route[c.CLUSTER] for route in routes if route[c.DEST_QMGR] in hosts}

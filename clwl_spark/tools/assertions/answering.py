@@ -4,10 +4,8 @@ A question is one put under one set of assumed outages. Several assertions can s
 
 A line, or leg, is a transmission queue together with the channel that serves it.
 
-A flow is the path engine's prediction for one put. Its hops are the puts on each queue manager
-that the messages reach, and a transfer is one route out of a hop. Its `endings` map each outcome,
-such as arrival on a queue, to its share of the messages now. `eventual` has the endings once the
-waiting messages have been sent.
+A transfer is one route out of a hop. A flow's `endings` have each ending's share of the messages
+now, and `eventual` has those once the waiting messages have been sent.
 """
 
 from collections import defaultdict
@@ -113,7 +111,15 @@ class SnapshotAnswers:
             lines = None
             if question.is_lines:
                 lines = frozenset(XmitqLine(**leg._asdict()) for leg in legs_by_put[flow.put])
-            shares = tuple(_path_share(paths[question], flow, each) for each in question.targets)
+            shares = tuple(
+                PathShare(
+                    target=target,
+                    now=share_sent_to(paths[question], flow.put, target, waits=True),
+                    eventually=share_sent_to(paths[question], flow.put, target, waits=False),
+                    is_known=not any(ending.is_unknown for ending in flow.eventual),
+                )
+                for target in question.targets
+            )
             routes = _first_hop_routes(flow)
             answers[question] = Answer(routes=routes, way=path, lines=lines, shares=shares)
         return answers
@@ -200,15 +206,6 @@ def _first_hop_routes(flow: Flow) -> tuple[RouteShare, ...]:
     )
 
 
-def _path_share(paths: Paths, flow: Flow, target: ShareTarget) -> PathShare:
-    return PathShare(
-        target=target,
-        now=share_sent_to(paths, flow.put, target, waits=True),
-        eventually=share_sent_to(paths, flow.put, target, waits=False),
-        is_known=not any(ending.is_unknown for ending in flow.eventual),
-    )
-
-
 def share_sent_to(paths: Paths, start: Put, target: ShareTarget, *, waits: bool) -> float:
     """Return the share of a put's messages that any hop sends to a queue manager or channel.
 
@@ -258,8 +255,15 @@ def _summarize_path(
 
     If `replies` are given, the destinations are those of the replies to the messages that arrive.
     """
-    ends = _final_destinations(flow, replies)
-    flows = [flow, *(reply for reply, _ in replies or ())]
+    ends = list(_destinations(flow, 1.0))
+    flows = [flow]
+    if replies is not None:
+        # A request that fails causes no reply, so its own failure remains a destination.
+        ends = [destination for destination in ends if destination.missed]
+        total = sum(flow.endings.values())
+        for reply, share in replies:
+            flows.append(reply)
+            ends += _destinations(reply, share / total, "reply ")
     # The path as a graph: each put -> the puts that follow it, with their shares.
     onward = {flow_hop.hop.place: list(_next_puts(flow_hop)) for flow_hop in flow.flow_hops}
     # The sender is reached only if messages end there or return to it, and not if they merely wait
@@ -275,21 +279,6 @@ def _summarize_path(
         readers=tuple(_readers_reached(flow, snapshot)),
         unknown=_first_unknown(flows, ends),
     )
-
-
-def _final_destinations(
-    flow: Flow, replies: Sequence[tuple[Flow, float]] | None
-) -> list[Destination]:
-    """Return where a put's messages end up, or where their replies do if `replies` are given."""
-    ends = list(_destinations(flow, 1.0))
-    if replies is None:
-        return ends
-    # A request that fails causes no reply, so its own failure remains a destination.
-    ends = [destination for destination in ends if destination.missed]
-    total = sum(flow.endings.values())
-    for reply, share in replies:
-        ends += _destinations(reply, share / total, "reply ")
-    return ends
 
 
 def _first_unknown(flows: Sequence[Flow], ends: Sequence[Destination]) -> str:

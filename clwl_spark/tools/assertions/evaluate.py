@@ -13,7 +13,6 @@ An answer is the prediction for one put in one case. Its `routes` are those of t
 
 import operator
 import time
-from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from fractions import Fraction
@@ -25,7 +24,7 @@ from clwl_spark.errors import ClwlError, did_you_mean, first_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Reason, reason_text
 from clwl_spark.routing.paths.readers import ReaderState, instances_text, share_with
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, sum_by
 from clwl_spark.tools.assertions.model import (
     Answer,
     Answerer,
@@ -318,7 +317,13 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
         for route in answer.routes
         if fact.to in (None, route.dest_qmgr) and fact.over in (None, route.channel)
     )
-    breakdown = _first_hop_text(answer, by_channel=bool(fact.over))
+    # A local route has no channel.
+    parts = sum_by(
+        (route.channel if fact.over and route.channel else route.dest_qmgr, route.share)
+        for route in answer.routes
+    )
+    largest_first = sorted(parts, key=parts.__getitem__, reverse=True)
+    breakdown = first_names([f"{name} {precise_percent(parts[name])}" for name in largest_first])
     path = next((path for path in answer.shares if path.target == (fact.to, fact.over)), None)
     caveat = ", as far as the path is known" if path and not path.is_known else ""
     # If a publisher sends directly to this topic host, only that share counts. The copies that
@@ -332,15 +337,6 @@ def _measure_share(fact: ShareFact, answer: Answer) -> Measurement:
     if path.eventually > share + SHARE_TOLERANCE:
         text += f", and {precise_percent(path.eventually)} once the waiting messages are sent"
     return Measurement(share, text + caveat, path.eventually)
-
-
-def _first_hop_text(answer: Answer, *, by_channel: bool) -> str:
-    parts = Counter[str]()
-    for route in answer.routes:
-        # A local route has no channel.
-        name = route.channel if by_channel and route.channel else route.dest_qmgr
-        parts[name] += route.share  # type: ignore[assignment]
-    return first_names([f"{name} {precise_percent(part)}" for name, part in parts.most_common()])
 
 
 def _measure_destinations(answer: Answer) -> Measurement:
@@ -360,14 +356,10 @@ def _measure_path(fact: Fact, path: WholePath) -> Measurement:
         case GoesToFact():
             reached = first_names(sorted(path.qmgrs)) or "no other queue manager"
             return Measurement(fact.qmgr in path.qmgrs, f"messages reach {reached}")
+        case _ if path.loop:
+            return Measurement(None, f"messages loop: {' > '.join((*path.loop, path.loop[0]))}")
         case _:
-            return _measure_hops(path)
-
-
-def _measure_hops(path: WholePath) -> Measurement:
-    if path.loop:
-        return Measurement(None, f"messages loop: {' > '.join((*path.loop, path.loop[0]))}")
-    return Measurement(path.hops, counted(path.hops, "hop"))
+            return Measurement(path.hops, counted(path.hops, "hop"))
 
 
 def _measure_reachable(path: WholePath, put: PutClause) -> Measurement:
@@ -725,6 +717,12 @@ def _evaluate_assertion(
     return result_of_cases(expanded.assertion, outcomes)
 
 
+def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
+    if question not in answered:
+        raise UnansweredError(f"{question.request} when {case_text(question.case)}")
+    return answered[question]
+
+
 def case_outcome(measurement: Measurement, requirement: Requirement, outages: str) -> CaseOutcome:
     """Check one case's value against the assertion. `outages` describes the case for the report."""
     return CaseOutcome(
@@ -747,9 +745,3 @@ def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> As
     return AssertionResult(
         assertion, verdict, len(ranked), worst, failing, violation=ranked[0].violation
     )
-
-
-def _answer_to(question: PutQuestion, answered: Mapping[PutQuestion, Answer]) -> Answer:
-    if question not in answered:
-        raise UnansweredError(f"{question.request} when {case_text(question.case)}")
-    return answered[question]

@@ -16,6 +16,7 @@ from clwl_spark.errors import InputError, did_you_mean
 from clwl_spark.mq.text.cleaning import straighten_names
 from clwl_spark.mq.text.parsers import YamlError, load_yaml
 from clwl_spark.mq.text.small_files import read_small_text
+from clwl_spark.rows import without_nulls
 from clwl_spark.tools.assertions.model import Assertion, Statement, statement_text
 from clwl_spark.tools.assertions.parse import FactError, parse_statement
 
@@ -213,11 +214,8 @@ def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assert
                 FileProblem(file.name, LineColumn(1, 1), f"the file is empty. Add {_HINT}")
             )
         return []
-    by_index = {
-        index: assertion
-        for index, item in enumerate(_read_items(file, problems))
-        if (assertion := _read_assertion(file, index, item, problems))
-    }
+    items = enumerate(_read_items(file, problems))
+    by_index = without_nulls({at: _read_assertion(file, at, item, problems) for at, item in items})
 
     first: dict[str, Assertion] = {}
     for index, assertion in by_index.items():

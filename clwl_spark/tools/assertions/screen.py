@@ -42,30 +42,26 @@ def assertions_table(report: AssertionReport) -> Listing:
 
 def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
     """Render each assertion that did not pass, with its location, its reason and failing cases."""
-    return [
-        part
-        for result in report.results
-        if result.verdict != AssertionVerdict.PASSED
-        for part in _explain_assertion(result)
-    ]
+    parts: list[RenderableType] = []
+    for result in report.results:
+        if result.verdict == AssertionVerdict.PASSED:
+            continue
+        assertion = result.assertion
+        verdict = (result.verdict.value, _STYLES[result.verdict])
+        location = f" {assertion.file}:{assertion.line}: "
+        parts.append(Text.assemble("\n", verdict, location, (assertion.name, "bold")))
+        if assertion.why:
+            parts.append(Text(f"  Why: {assertion.why}"))
+        listed, more = result.case_lines(_MAX_CASES)
+        parts += [Text(f"  {line}") for line in listed]
+        if more:
+            parts.append(
+                Text(f"  and {counted(more, 'more case')} (use --json to list all)", "dim")
+            )
+    return parts
 
 
 def _assertion_text(result: AssertionResult) -> str:
     statement = statement_text(result.assertion.statement)
     name = result.assertion.name
     return statement if name == statement else f"{name}\n{statement}"
-
-
-def _explain_assertion(result: AssertionResult) -> list[RenderableType]:
-    assertion = result.assertion
-    location = f" {assertion.file}:{assertion.line}: "
-    style = _STYLES[result.verdict]
-    head = Text.assemble("\n", (result.verdict.value, style), location, (assertion.name, "bold"))
-    parts: list[RenderableType] = [head]
-    if assertion.why:
-        parts.append(Text(f"  Why: {assertion.why}"))
-    listed, more = result.case_lines(_MAX_CASES)
-    parts += [Text(f"  {line}") for line in listed]
-    if more:
-        parts.append(Text(f"  and {counted(more, 'more case')} (use --json to list all)", "dim"))
-    return parts

@@ -95,7 +95,14 @@ def _describe_record(
         last = max(eliminated, key=lambda candidate: order.index(candidate[c.ELIMINATED_BY]))
         whys = elimination_reasons(plan.candidates, plan.put.qmgr, plan.put.via, algorithm)
         rule, why = last[c.ELIMINATED_BY], whys[plan.candidates.index(last)]
-        causes = _causes_of_eliminated_route(rule, plan)
+        causes: tuple[str, ...] = _CAUSES_BY_RULE[rule]
+        # Another MQ version has another order of the rules, which can matter if a candidate is
+        # local or put-disabled.
+        order_matters = any(row[c.IS_LOCAL] or not row[c.PUT_ENABLED] for row in plan.candidates)
+        if "WEIGHT" in causes and order_matters:
+            causes += ("VERSION",)
+        if plan.row[c.BIND_DEFAULT] != DefBind.NOTFIXED:  # It may have been opened earlier.
+            causes += ("BINDING",)
         return "eliminated route", f"they went {seen}, although {why}", causes
 
     # No eliminated candidate fits. Either the put was predicted to fail, or only the transmission
@@ -105,19 +112,6 @@ def _describe_record(
     if plan.fitting(record | {SEEN[c.XMITQ]: None}, plan.routes):
         return "other result", f"they used another XMITQ, {record[SEEN[c.XMITQ]]}", ()
     return "unknown route", f"they went {seen}, which is not a candidate", ("PARTIAL_VIEW",)
-
-
-def _causes_of_eliminated_route(rule: int, plan: Plan) -> tuple[str, ...]:
-    """Return what can make MQ take a route that this rule eliminates from a plan."""
-    causes: tuple[str, ...] = _CAUSES_BY_RULE[rule]
-    # Another MQ version has another order of the rules, which can matter if a candidate is local or
-    # put-disabled.
-    order_matters = any(row[c.IS_LOCAL] or not row[c.PUT_ENABLED] for row in plan.candidates)
-    if "WEIGHT" in causes and order_matters:
-        causes += ("VERSION",)
-    if plan.row[c.BIND_DEFAULT] != DefBind.NOTFIXED:  # It may have been opened earlier.
-        causes += ("BINDING",)
-    return causes
 
 
 def gateway_difference(
@@ -170,19 +164,15 @@ def share_difference(split: Split, ruled_out: Collection[str]) -> Difference:
     qmgr = split.put.qmgr
     name = split.put.object_name
     advice = _advice("each gateway", "*", causes) if split.is_end else _advice(qmgr, name, causes)
-    messages = max(_surplus(split), split.mismatched)
-    return Difference("share", qmgr, name, messages, text, causes, advice)
-
-
-def _surplus(split: Split) -> int:
-    """Count the choices that would have to move for the recorded shares to match the simulation.
-
-    If the simulation gives 50:50 and MQ recorded 70 and 30, the result is 20.
-    """
+    # The surplus is the choices that would have to move for the recorded shares to match the
+    # simulation. If that gives 50:50 and MQ recorded 70 and 30, it is 20.
     shares = as_shares(split.routed)
     total = split.recorded.total()
-    excess = (max(count - total * shares.get(host, 0), 0) for host, count in split.recorded.items())
-    return round(sum(excess))
+    surplus = (
+        max(count - total * shares.get(host, 0), 0) for host, count in split.recorded.items()
+    )
+    messages = max(round(sum(surplus)), split.mismatched)
+    return Difference("share", qmgr, name, messages, text, causes, advice)
 
 
 def _advice(qmgr: str, name: str, causes: Sequence[str]) -> str:
@@ -397,8 +387,12 @@ def _status_events(
         return {}
 
     put_times = {disagreement.qmgr: disagreement.put_time for disagreement in disagreements}
+    keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
+    events = lake.read(STATUS_EVENTS.name).join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
+    names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
+    events = events.select(F.unix_micros(AT).alias("micros"), *names).orderBy("micros", *names)
     by_qmgr: dict[str, list[Row]] = {}
-    for row in _events_of_channels(lake, channels).collect():
+    for row in events.collect():
         details = row.asDict()
         qmgr = details.pop(c.QMGR)
         at = format_micros(details.pop("micros"))
@@ -406,10 +400,3 @@ def _status_events(
         if put is None or abs(datetime.fromisoformat(at) - datetime.fromisoformat(put)) <= _NEAR:
             by_qmgr.setdefault(qmgr, []).append({AT: at, **details})
     return by_qmgr
-
-
-def _events_of_channels(lake: TableSource, channels: Collection[tuple[str, str]]) -> DataFrame:
-    keys = frame_from_rows(lake.spark, sorted(channels), f"{c.QMGR} string, {c.CHANNEL} string")
-    events = lake.read(STATUS_EVENTS.name).join(broadcast(keys), [c.QMGR, c.CHANNEL], "left_semi")
-    names = (c.QMGR, c.CHANNEL, c.REMOTE_QMGR, c.STATUS, c.REASON, c.SOURCE)
-    return events.select(F.unix_micros(AT).alias("micros"), *names).orderBy("micros", *names)

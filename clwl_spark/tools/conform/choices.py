@@ -199,9 +199,26 @@ def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     plan_rows = lake.read_or_empty(ROUTE_PLANS.name).join(ids, c.PLAN_ID, "left_semi")
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name).join(ids, c.PLAN_ID, "left_semi")
 
-    plans = _plans_with_clwlmruc(lake, plan_rows)
+    rows = to_arrow(plan_rows).to_pylist()
+    topology = read_topology(lake, sorted({row[c.SNAPSHOT_ID] for row in rows}))
+    limits = {
+        (snapshot_id, qmgr): limit
+        for snapshot_id, qmgr, limit in clwlmruc_of_senders(plan_rows, topology).collect()
+    }
+    plans = {
+        row[c.PLAN_ID]: Plan(row | {c.CLWLMRUC: limits.get((row[c.SNAPSHOT_ID], row[c.QMGR]))})
+        for row in rows
+    }
+
     for record in tally:
-        _complete_from_record(plans, record)
+        # Without its plan, a record can only match its outcome.
+        plan = plans.setdefault(record[c.PLAN_ID], Plan(defaultdict(str, record)))
+        # This plan stands for many merged names, so it must not show its own.
+        if record[c.OBJECT_NAME] == OTHER_NAMES:
+            plan.row[c.OBJECT_NAME] = OTHER_NAMES
+        # The transmission queue of each channel is taken from the predicted outcomes.
+        if record[c.CHANNEL] and record[c.XMITQ]:
+            plan.xmitqs.setdefault(record[c.CHANNEL], set()).add(record[c.XMITQ])
     for candidate in sorted(to_arrow(candidates).to_pylist(), key=candidate_order):
         plans[candidate[c.PLAN_ID]].candidates.append(candidate)
     return plans
@@ -211,37 +228,6 @@ def read_requests(lake: Lake, plan_ids: Sequence[int]) -> dict[int, Request]:
     plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids)
     rows = as_tuples(plans.select([c.PLAN_ID, *REQUEST]))
     return {plan_id: Request(*request) for plan_id, *request in rows}
-
-
-def _plans_with_clwlmruc(lake: Lake, plan_rows: DataFrame) -> dict[int, Plan]:
-    rows = to_arrow(plan_rows).to_pylist()
-    topology = read_topology(lake, sorted({row[c.SNAPSHOT_ID] for row in rows}))
-    limits = {
-        (snapshot_id, qmgr): limit
-        for snapshot_id, qmgr, limit in clwlmruc_of_senders(plan_rows, topology).collect()
-    }
-    plans = {}
-    for row in rows:
-        limit = limits.get((row[c.SNAPSHOT_ID], row[c.QMGR]))
-        plans[row[c.PLAN_ID]] = Plan(row | {c.CLWLMRUC: limit})
-    return plans
-
-
-def _complete_from_record(plans: dict[int, Plan], record: Row) -> None:
-    """Update a record's plan with the transmission queue of its channel, and its displayed name.
-
-    `record` is a row of the tally. If `plans` lacks its plan, one without candidates is added.
-    """
-    plan_id = record[c.PLAN_ID]
-    if plan_id not in plans:  # Without its plan, a record can only match its outcome.
-        plans[plan_id] = Plan(defaultdict(str, record))
-    plan = plans[plan_id]
-    # This plan stands for many merged names, so it must not show its own.
-    if record[c.OBJECT_NAME] == OTHER_NAMES:
-        plan.row[c.OBJECT_NAME] = OTHER_NAMES
-    # The transmission queue of each channel is taken from the predicted outcomes.
-    if record[c.CHANNEL] and record[c.XMITQ]:
-        plan.xmitqs.setdefault(record[c.CHANNEL], set()).add(record[c.XMITQ])
 
 
 def first_hop_splits(tally: Sequence[Row], plans: Mapping[int, Plan]) -> list[Split]:

@@ -1,11 +1,9 @@
 """Check MQ's records against the valid routes, the bindings and the predicted shares."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple
-
-from pyspark.sql import DataFrame
+from typing import Final
 
 from clwl_spark.checks.splits import ShareVerdict, Split, compare_splits
 from clwl_spark.errors import InputError
@@ -25,7 +23,7 @@ from clwl_spark.tools.conform.causes import (
     with_candidates,
     with_context,
 )
-from clwl_spark.tools.conform.choices import Plan, first_hop_splits, read_plans, with_choices
+from clwl_spark.tools.conform.choices import first_hop_splits, read_plans, with_choices
 from clwl_spark.tools.conform.ends import Gateways
 from clwl_spark.tools.conform.match import (
     AGREES,
@@ -43,7 +41,7 @@ from clwl_spark.tools.conform.match import (
 )
 from clwl_spark.tools.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.tools.conform.names import collect_tally
-from clwl_spark.tools.conform.prediction import Prediction, predict
+from clwl_spark.tools.conform.prediction import predict
 from clwl_spark.tools.conform.real_destinations import (
     REAL_DESTINATION,
     RealDestinations,
@@ -96,41 +94,6 @@ def conform(
     return replace(conformity, counts=counts)
 
 
-class _Records(NamedTuple):
-    """A period's records next to their predictions, for all senders and objects.
-
-    Attributes:
-        tally: WHY_NOT is the reason why a row cannot be compared, or None if it can.
-        plans: those of the rows that can be compared, by plan_id.
-        real_destinations: what a user's column shows about the puts that MQ did not record.
-    """
-
-    period: RecordFilter
-    predicted: Prediction
-    pairs: DataFrame
-    tally: Sequence[Row]
-    plans: Mapping[int, Plan]
-    real_destinations: RealDestinations
-
-
-def _read_records(lake: Lake, selection: RecordFilter, rule_set: RuleSet) -> _Records:
-    """Pair each record of the selected period with its predicted outcome, and count the pairs."""
-    # The other objects and senders are needed too, because they take turns on the same channels.
-    period = replace(selection, object_name=None, qmgr=None)
-    predicted = predict(lake, period, rule_set)
-    pairs = match_records(lake, predicted.outcomes, period)
-
-    # A put that MQ did not record can still have a `real_destination`, a user's column with the
-    # queue manager on which it ended. Those become pairs too.
-    real_destinations = RealDestinations(lake, rule_set)
-    pairs = real_destinations.add_records(pairs, predicted, period, selection.object_name)
-    pairs = checkpoint(with_choices(lake, predicted, pairs), on_disk=True)
-
-    tally = collect_tally(lake, pairs, selection.object_name)
-    plans = read_plans(lake, _comparable(tally))
-    return _Records(period, predicted, pairs, tally, plans, real_destinations)
-
-
 def _comparable(tally: Sequence[Row]) -> list[Row]:
     return [row for row in tally if row[WHY_NOT] is None]
 
@@ -146,10 +109,24 @@ class _RouteComparison:
         self._selection = selection
         self._most = most
         self._rule_set = rule_set
-        self._records = _read_records(lake, selection, rule_set)
+
+        # The other objects and senders are needed too: they take turns on the same channels.
+        self._period = replace(selection, object_name=None, qmgr=None)
+        self._predicted = predict(lake, self._period, rule_set)
+        pairs = match_records(lake, self._predicted.outcomes, self._period)
+        # A put that MQ did not record can still have a `real_destination`, a user's column with the
+        # queue manager on which it ended. Those become pairs too.
+        self._real = RealDestinations(lake, rule_set)
+        pairs = self._real.add_records(pairs, self._predicted, self._period, selection.object_name)
+        self._pairs = checkpoint(with_choices(lake, self._predicted, pairs), on_disk=True)
+
+        # A row's WHY_NOT is the reason why it cannot be compared, or None if it can.
+        tally = collect_tally(lake, self._pairs, selection.object_name)
+        self._all_compared = _comparable(tally)
+        self._plans = read_plans(lake, self._all_compared)
         self._gateways = Gateways(lake, rule_set)
         self._selected = [
-            row for row in self._records.tally if selection.selects(row[c.QMGR], row[c.OBJECT_NAME])
+            row for row in tally if selection.selects(row[c.QMGR], row[c.OBJECT_NAME])
         ]
         self._compared = _comparable(self._selected)
 
@@ -180,7 +157,7 @@ class _RouteComparison:
             by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
             by_queue_manager=_agreement_by(compared, [c.QMGR]),
             by_channel=_agreement_by_channel(compared),
-            not_compared=_count_skip_reasons(self._selected, self._count_without_message),
+            not_compared=self._count_skip_reasons(),
             first_disagreements=with_context(self._lake, disagreements),
             differences=differences,
             shares=json_list(splits),
@@ -191,15 +168,14 @@ class _RouteComparison:
 
     def _tested_splits(self) -> list[Split]:
         """Return the splits at the first hop and at the end of the path, with their verdicts."""
-        records = self._records
         gateways = self._gateways
-        predicted = records.real_destinations.with_routes(records.predicted)
-        gateways.count(predicted, records.period, records.plans)
-        first_hops = first_hop_splits(_comparable(records.tally), records.plans)
+        predicted = self._real.with_routes(self._predicted)
+        gateways.count(predicted, self._period, self._plans)
+        first_hops = first_hop_splits(self._all_compared, self._plans)
 
         # This sets each split's verdict in place. The splits at the end of the path need those.
         compare_splits(first_hops + gateways.splits)
-        real_ends = records.real_destinations.ends(first_hops + gateways.splits)
+        real_ends = self._real.ends(first_hops + gateways.splits)
 
         # If no record shows the gateway, the split at the end takes the place of the first hop's.
         puts_with_end_split = {split.put for split in real_ends}
@@ -210,15 +186,15 @@ class _RouteComparison:
 
     def _invalid_routes(self) -> list[Difference]:
         """Return the invalid routes that the selected messages took, at any hop."""
-        plans = self._records.plans
-        invalid = [row for row in self._compared if not plans[row[c.PLAN_ID]].allows(row)]
-        later_hops = [*self._gateways.differences(), *self._records.real_destinations.differences()]
+        invalid = [row for row in self._compared if not self._plans[row[c.PLAN_ID]].allows(row)]
+        later_hops = [*self._gateways.differences(), *self._real.differences()]
         selected_later_hops = [
             difference
             for difference in later_hops
             if self._selection.selects(difference.qmgr, difference.object_name)
         ]
-        return [*route_differences(invalid, plans, self._rule_set.algorithm), *selected_later_hops]
+        algorithm = self._rule_set.algorithm
+        return [*route_differences(invalid, self._plans, algorithm), *selected_later_hops]
 
     def _differing_shares(self, splits: Sequence[Split]) -> list[Difference]:
         """Return a difference for each split whose recorded shares do not fit the prediction.
@@ -226,25 +202,36 @@ class _RouteComparison:
         Ruling out causes needs more queries, so only the first `most` splits get that. The others
         list every possible cause.
         """
-        pairs = self._records.pairs
         differences = []
         for at, split in enumerate(splits):
             if split.verdict == ShareVerdict.DIFFERS:
-                ruled_out = ruled_out_causes(self._lake, pairs, split) if at < self._most else set()
+                is_explained = at < self._most
+                ruled_out = ruled_out_causes(self._lake, self._pairs, split) if is_explained else ()
                 differences.append(share_difference(split, ruled_out))
         return differences
 
     def _disagreements(self, differences: Sequence[Difference]) -> list[Disagreement]:
-        """Return each sender's first disagreement. Only the first `most` get a cause."""
-        disagreements = []
-        for at, row in enumerate(_first_disagreements(self._compared)):
-            if at < self._most:
-                explained = _explained(row, self._compared, differences)
-                plan = self._records.plans[row[c.PLAN_ID]]
-                disagreements.append(with_candidates(explained, plan, self._rule_set.algorithm))
-            else:
-                disagreements.append(_disagreement(row))
-        return disagreements
+        """Return each sender's first disagreement. Only the first `most` get a cause.
+
+        The cause is that of the sender's largest difference, which is its first in `differences`.
+        Without a difference, the message only took another turn.
+        """
+        rows = _first_disagreements(self._compared)
+        explained = []
+        for row in rows[: self._most]:
+            qmgr = row[c.QMGR]
+            own = [difference for difference in differences if difference.qmgr == qmgr]
+            total = _count_records([other for other in self._compared if other[c.QMGR] == qmgr])
+            fits = max(total - sum(difference.messages for difference in own), 0)
+            why = "both routes are valid, and earlier or unseen messages decide whose turn it is"
+            first = replace(_disagreement(row), cause="UNKNOWN", why=why, fits=fits, of=total)
+            if own:
+                largest = own[0]
+                why = f"messages to {largest.object_name} differ: {largest.text}"
+                first = replace(first, cause=largest.cause, why=why, settle=largest.settle)
+            plan = self._plans[row[c.PLAN_ID]]
+            explained.append(with_candidates(first, plan, self._rule_set.algorithm))
+        return [*explained, *map(_disagreement, rows[self._most :])]
 
     def _with_starts(
         self, disagreements: Sequence[Disagreement], faulty_senders: set[str]
@@ -259,17 +246,32 @@ class _RouteComparison:
             for disagreement in disagreements
             if disagreement.cause and disagreement.qmgr not in faulty_senders
         ]
-        choices = first_choices(self._records.pairs, healthy_senders)
-        plans = self._records.plans
+        choices = first_choices(self._pairs, healthy_senders)
         by_factor = self._rule_set.semantics.by_factor
         return [
-            with_start(disagreement, choices[disagreement.qmgr], plans, by_factor=by_factor)
-            for disagreement in disagreements
+            with_start(first, choices.get(first.qmgr, ()), self._plans, by_factor=by_factor)
+            for first in disagreements
         ]
 
-    def _count_without_message(self) -> dict[str, int]:
-        selected_pairs = self._records.pairs.where(self._selection.condition())
-        return count_without_message(self._lake, selected_pairs)
+    def _count_skip_reasons(self) -> list[Row]:
+        """Count by reason the selected records that were not compared, the most frequent first."""
+        sums: Counter[str] = Counter()
+        for row in self._selected:
+            if row[WHY_NOT]:
+                sums[row[WHY_NOT]] += row[RECORD_COUNT]
+        no_outcome = SkipReason.NO_OUTCOME.value
+        # Some records have no outcome because their message is not in the lake. Move those to a
+        # more precise reason. That needs a query, so it is run only now.
+        if no_outcome in sums:
+            selected_pairs = self._pairs.where(self._selection.condition())
+            missing_by_reason = count_without_message(self._lake, selected_pairs)
+            sums.update(missing_by_reason)
+            sums[no_outcome] -= sum(missing_by_reason.values())
+        return [
+            {c.REASON: reason, "n": int(sums[reason])}
+            for reason in sorted(sums, key=lambda reason: (-sums[reason], reason))
+            if sums[reason]
+        ]
 
 
 def _reported_splits(splits: Sequence[Split], selection: RecordFilter) -> list[Split]:
@@ -329,32 +331,6 @@ def _agreement_by_channel(compared: Sequence[Row]) -> list[Row]:
     return [entries[key] for key in sorted(entries)]
 
 
-def _count_skip_reasons(
-    tally: Sequence[Row], count_missing: Callable[[], dict[str, int]]
-) -> list[Row]:
-    """Count by reason the observed routes not compared with a prediction, most frequent first.
-
-    WHY_NOT is a row's reason, or None if it was compared. `count_missing` counts, by reason, the
-    records whose message is not in the lake.
-    """
-    sums: Counter[str] = Counter()
-    for row in tally:
-        if row[WHY_NOT]:
-            sums[row[WHY_NOT]] += row[RECORD_COUNT]
-    no_outcome = SkipReason.NO_OUTCOME.value
-    # Some records have no outcome because their message is not in the lake. Move those to a more
-    # precise reason. That needs a query, so it is run only now.
-    if no_outcome in sums:
-        missing_by_reason = count_missing()
-        sums.update(missing_by_reason)
-        sums[no_outcome] -= sum(missing_by_reason.values())
-    return [
-        {c.REASON: reason, "n": int(sums[reason])}
-        for reason in sorted(sums, key=lambda reason: (-sums[reason], reason))
-        if sums[reason]
-    ]
-
-
 def _first_disagreements(compared: Sequence[Row]) -> list[Row]:
     """Return each queue manager's first mispredicted message, by descending misprediction count.
 
@@ -386,25 +362,3 @@ def _disagreement(row: Row) -> Disagreement:
         cause="",
         why="",
     )
-
-
-def _explained(
-    row: Row, compared: Sequence[Row], differences: Sequence[Difference]
-) -> Disagreement:
-    """Build a queue manager's first disagreement, with its likely cause.
-
-    The cause is that of the queue manager's largest difference, which is the first in
-    `differences`. Without a difference, the message only took another turn.
-
-    `row` is the row of the tally that has this message, and `compared` has the rows of all senders.
-    """
-    own_differences = [difference for difference in differences if difference.qmgr == row[c.QMGR]]
-    total = _count_records([other for other in compared if other[c.QMGR] == row[c.QMGR]])
-    fits = max(total - sum(difference.messages for difference in own_differences), 0)
-    disagreement = replace(_disagreement(row), fits=fits, of=total)
-    if not own_differences:
-        why = "both routes are valid, and earlier or unseen messages decide whose turn it is"
-        return replace(disagreement, cause="UNKNOWN", why=why)
-    largest = own_differences[0]
-    why = f"messages to {largest.object_name} differ: {largest.text}"
-    return replace(disagreement, cause=largest.cause, why=why, settle=largest.settle)

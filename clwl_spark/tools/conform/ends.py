@@ -5,7 +5,7 @@ those of a sender, and the split at the end of a path takes its verdict from the
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Final, NamedTuple
@@ -16,7 +16,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.splits import FINAL_QMGR, ShareVerdict, Split, arrival_shares, as_shares
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import Request
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.choice.recorded import parse_record
@@ -24,7 +24,7 @@ from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -135,46 +135,6 @@ class _Fault(NamedTuple):
     host: str | None
 
 
-def _deciding_splits(gateways: Iterable[_Gateway], first_hops: Sequence[Split]) -> list[Split]:
-    """Return the splits from which the split at the end of a path takes its verdict.
-
-    They are those of the gateways that choose among several hosts. If no gateway does, the sender's
-    choice decides the end, so the first hops are used. A first hop that differs is left out,
-    because it is reported by itself.
-    """
-    of_gateways = [gateway.split for gateway in gateways if len(gateway.split.weights) > 1]
-    return of_gateways or [split for split in first_hops if split.verdict != ShareVerdict.DIFFERS]
-
-
-def _with_worst_verdict(end_split: Split, deciding: Sequence[Split]) -> Split:
-    worst = min(
-        deciding, key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect)
-    )
-    return replace(
-        end_split,
-        verdict=worst.verdict,
-        doubt=worst.doubt,
-        totals=worst.totals,
-        is_suspect=worst.is_suspect,
-        may_hide_fault=any(split.may_hide_fault for split in deciding),
-    )
-
-
-def _mark_as_bound(split: Split, used: set[tuple[str, str]]) -> None:
-    """Set a split's verdict to unknown, because a channel's handle binds its messages.
-
-    A handle makes few choices, however many messages it carries. `used` has each recorded pair of a
-    sender and a host. If the gateway never used one of the hosts, that may hide a fault.
-    """
-    split.verdict = ShareVerdict.UNKNOWN
-    split.is_suspect = False
-    split.doubt = f"a channel's handle on {split.put.qmgr} binds these messages"
-    unused = [host for host in split.hosts if (split.put.qmgr, host) not in used]
-    if unused:
-        split.doubt += f", so nothing shows that it can use {join_names(unused)}"
-        split.may_hide_fault = True
-
-
 class Gateways:
     """The recorded later hops of a period. Pass `splits` to `compare_splits`, then call `ends`."""
 
@@ -231,9 +191,8 @@ class Gateways:
             ends[end] = count
 
         requests = read_requests(self._lake, counted[c.PLAN_ID].unique().to_pylist())
-        for snapshot in self._snapshots:
-            if snapshot in by_snapshot:
-                self._follow_in_snapshot(snapshot, by_snapshot[snapshot], requests)
+        for snapshot in among(self._snapshots, by_snapshot):
+            self._follow_in_snapshot(snapshot, by_snapshot[snapshot], requests)
 
     def _follow_in_snapshot(
         self, snapshot: str, kinds: _EndsByKind, requests: Mapping[int, Request]
@@ -269,7 +228,7 @@ class Gateways:
             (put, *sorted(weights.items())), (empty_split, {})
         )
         end_split.plan_ids.append(kind[c.PLAN_ID])
-        end_split.routed.update({host: count for host, count in routed.items() if host})
+        end_split.routed.update(without_keys(routed, (None, "")))
 
         # `last` is the host on which MQ's record ends for all of these messages. If it is a valid
         # one, those that the simulation sent elsewhere count as mismatched, which is no fault.
@@ -340,13 +299,38 @@ class Gateways:
         by_plan = {plan_id: split for split in first_hops for plan_id in split.plan_ids}
         for end_split, passed_gateways in self._ends.values():
             own_first_hops = [
-                by_plan[plan_id] for plan_id in end_split.plan_ids if plan_id in by_plan
+                by_plan[plan_id]
+                for plan_id in end_split.plan_ids
+                if plan_id in by_plan and by_plan[plan_id].verdict != ShareVerdict.DIFFERS
             ]
-            deciding = _deciding_splits(passed_gateways.values(), own_first_hops)
-            if deciding:
-                yield _with_worst_verdict(end_split, deciding)
+            # The gateways that choose among several hosts decide the verdict. If none does, the
+            # sender's choice decides the end. A first hop that differs is reported by itself.
+            deciding = [
+                gateway.split
+                for gateway in passed_gateways.values()
+                if len(gateway.split.weights) > 1
+            ] or own_first_hops
+            if not deciding:
+                continue
+            worst = min(
+                deciding,
+                key=lambda split: (_WORST_FIRST.index(split.verdict), not split.is_suspect),
+            )
+            yield replace(
+                end_split,
+                verdict=worst.verdict,
+                doubt=worst.doubt,
+                totals=worst.totals,
+                is_suspect=worst.is_suspect,
+                may_hide_fault=any(split.may_hide_fault for split in deciding),
+            )
 
     def _mark_bound_gateways(self, first_hops: Sequence[Split]) -> None:
+        """Set a gateway's verdict to unknown if a channel's handle binds its messages.
+
+        A handle makes few choices, however many messages it carries. If the gateway never used one
+        of the hosts, that may hide a fault.
+        """
         # These are the pairs of a queue manager and a host that it chose at least once. Unary plus
         # drops the zero counts.
         used = {
@@ -355,8 +339,15 @@ class Gateways:
             for host in +split.recorded
         }
         for gateway in self._gateways.values():
-            if gateway.is_bound and gateway.split.verdict == ShareVerdict.TOO_FEW:
-                _mark_as_bound(gateway.split, used)
+            split = gateway.split
+            if gateway.is_bound and split.verdict == ShareVerdict.TOO_FEW:
+                split.verdict = ShareVerdict.UNKNOWN
+                split.is_suspect = False
+                split.doubt = f"a channel's handle on {split.put.qmgr} binds these messages"
+                unused = [host for host in split.hosts if (split.put.qmgr, host) not in used]
+                if unused:
+                    split.doubt += f", so nothing shows that it can use {join_names(unused)}"
+                    split.may_hide_fault = True
 
     def differences(self) -> Iterator[Difference]:
         """Yield a difference for each invalid host that a gateway used, or handle that moved."""

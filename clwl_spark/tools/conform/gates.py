@@ -99,14 +99,33 @@ def _read_counts(lake: Lake) -> DataFrame:
 def _gate_tables(
     lake: Lake, counts: pa.Table, conformity: Conformity, least: float
 ) -> dict[str, pa.Table]:
-    """Build the observed-versus-predicted tables that quality gates query, by name."""
-    agreeing, shares = _conformity_tables(conformity, least)
+    """Build the tables that observed.yml describes and its gates query, by name.
+
+    `least` is the share of the compared messages that must conform. Each row of `conformity`
+    repeats it, for the gates to query.
+    """
+    shares = [
+        difference.to_json() for difference in conformity.differences if difference.kind == "share"
+    ]
+    invalid = conformity.nonconforming
+    # The row for all queue managers together has DEFAULT_OBSERVER as its name.
+    invalid[DEFAULT_OBSERVER] = invalid.total()
+    total: Row = {
+        c.QMGR: DEFAULT_OBSERVER,
+        "compared": conformity.compared,
+        "agree": conformity.agree,
+    }
+    agreeing = [
+        row | {"valid": max(row["compared"] - invalid[row[c.QMGR]], 0), "least": least}
+        for row in (total, *conformity.by_queue_manager)
+        if conformity.compared
+    ]
     # The table _ROWS tells the gates how many counts and compared routes there are.
     row_counts = {OBSERVED_COUNTS.name: counts.num_rows, OBSERVED_ROUTES.name: conformity.compared}
     return {
         COMPARISONS: count_comparisons(lake, counts),
-        CONFORMITY: agreeing,
-        "share_differences": shares,
+        CONFORMITY: pa.Table.from_pylist(agreeing, _AGREEMENT),
+        "share_differences": pa.Table.from_pylist(shares, _SHARES),
         _ROWS: pa.table([[*row_counts], [*row_counts.values()]], schema=_ROW_COUNTS),
     }
 
@@ -124,31 +143,6 @@ def _compare_routes(lake: Lake) -> Conformity:
     )
     # The gates need only the counts, so no disagreement is explained.
     return conform(replace(lake, span=ALL_TIME), records, 0)
-
-
-def _conformity_tables(conformity: Conformity, least: float) -> tuple[pa.Table, pa.Table]:
-    """Build the tables `conformity` and `share_differences`, which observed.yml describes.
-
-    `least` is the share of the compared messages that must conform. Each row repeats it, for the
-    gates to query.
-    """
-    shares = [
-        difference.to_json() for difference in conformity.differences if difference.kind == "share"
-    ]
-    invalid = conformity.nonconforming
-    # The row for all queue managers together has DEFAULT_OBSERVER as its name.
-    invalid[DEFAULT_OBSERVER] = invalid.total()
-    total: Row = {
-        c.QMGR: DEFAULT_OBSERVER,
-        "compared": conformity.compared,
-        "agree": conformity.agree,
-    }
-    rows = [
-        row | {"valid": max(row["compared"] - invalid[row[c.QMGR]], 0), "least": least}
-        for row in (total, *conformity.by_queue_manager)
-        if conformity.compared
-    ]
-    return pa.Table.from_pylist(rows, _AGREEMENT), pa.Table.from_pylist(shares, _SHARES)
 
 
 def count_comparisons(lake: Lake, counts: pa.Table) -> pa.Table:

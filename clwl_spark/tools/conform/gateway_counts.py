@@ -8,13 +8,12 @@ follow that choice.
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from pyspark.sql import Column, DataFrame, Window, WindowSpec
+from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.splits import FINAL_QMGR
 from clwl_spark.lakehouse.counts.held import has_held, without_held
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.routing.paths.model import ARRIVED
 from clwl_spark.rows import Row
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
@@ -22,7 +21,7 @@ from clwl_spark.tables import OBSERVED_ROUTES, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tools.conform.match import FIRST_SEQ, RECORD_COUNT, RecordFilter
-from clwl_spark.tools.conform.prediction import Prediction
+from clwl_spark.tools.conform.prediction import Prediction, has_arrived
 
 KIND: Final = (c.SNAPSHOT_ID, c.PLAN_ID, c.BIND, c.RECORDED_ROUTE)
 """Messages that are equal in these columns have the same visits."""
@@ -58,8 +57,7 @@ def forwarded_messages(
     # The 0 only keeps the list from being empty.
     rows = rows.where(F.isnotnull(c.QUEUE) | F.col(c.PLAN_ID).isin([0, *plan_ids]))
 
-    arrived = [disposition.value for disposition in ARRIVED]
-    arrivals = hops.where(F.col(hop_columns.DISPOSITION).isin(arrived))
+    arrivals = hops.where(has_arrived())
     rows = _with_columns_of(rows, arrivals, [FINAL_QMGR])
     messages = predicted.messages.where(period.condition())
     rows = _with_columns_of(rows, messages, [c.BIND, c.GROUP_ID, c.RECORDED_ROUTE])
@@ -103,32 +101,17 @@ def count_opens(messages: DataFrame, hops: DataFrame, visits: Sequence[Row]) -> 
         `is_first` (that choice is the handle's first recorded one). It counts the messages, the
         `opens`, the `switches` of host, and the `moves`: switches of a handle that stayed open.
     """
-    rows = _message_visits(messages, hops, visits)
-    lane = Window.partitionBy("lane", c.GROUP_ID).orderBy(c.PUT_TIME, c.QMGR, c.PUT_SEQ)
-    rows = _compared_with_previous(rows, lane)
-    rows = _with_opens_and_moves(rows, lane)
-    rows = _with_opener(rows, lane)
-    counts = rows.groupBy("visit", "opener", "is_first").agg(
-        F.count("*").alias(RECORD_COUNT),
-        F.min(c.PUT_SEQ).alias(FIRST_SEQ),
-        *(F.count(F.when(F.col(name), 1)).alias(name) for name in ("opens", "switches", "moves")),
-    )
-    return [*to_arrow(counts).to_pylist()]
-
-
-def _message_visits(messages: DataFrame, hops: DataFrame, visits: Sequence[Row]) -> DataFrame:
-    """Return a row for each visit of each message. `chooses` marks a simulated choice."""
+    # Make a row for each visit of each message. `chooses` marks a simulated choice.
     unbound_hops = hops.where((F.col(hop_columns.HOP) > 1) & ~F.col(c.BOUND))
     chosen = unbound_hops.select(*_KEY, hop_columns.AT_QMGR).distinct()
     visits_by_kind = broadcast(frame_from_rows(messages.sparkSession, visits, _VISITS))
     rows = messages.join(visits_by_kind, [*KIND])
     rows = rows.join(chosen.withColumn("chooses", F.lit(True)), chosen.columns, "left")
     # Only with DEFBIND(GROUP) does each message group have a lane of its own.
-    return rows.withColumn(c.GROUP_ID, F.when(F.col("by_group"), F.col(c.GROUP_ID)))
+    rows = rows.withColumn(c.GROUP_ID, F.when(F.col("by_group"), F.col(c.GROUP_ID)))
 
-
-def _compared_with_previous(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Add how each message differs from the one before it in its lane; null for the first."""
+    # Add how each message differs from the one before it in its lane; null for the first.
+    lane = Window.partitionBy("lane", c.GROUP_ID).orderBy(c.PUT_TIME, c.QMGR, c.PUT_SEQ)
     time = F.unix_micros(c.PUT_TIME)
     rows = rows.withColumns(
         {
@@ -136,43 +119,33 @@ def _compared_with_previous(rows: DataFrame, lane: WindowSpec) -> DataFrame:
             "is_new_snapshot": F.col(c.SNAPSHOT_ID) != F.lag(c.SNAPSHOT_ID).over(lane),
         }
     )
-    return rows.withColumn("gap", time - F.lag(time).over(lane))
+    rows = rows.withColumn("gap", time - F.lag(time).over(lane))
 
-
-def _is_bound() -> Column:
-    # `idle` is the idle limit of the channel whose handle binds the message, or 0 if none does.
-    return F.isnotnull(c.GROUP_ID) | (F.col("idle") > 0)
-
-
-def _with_opens_and_moves(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Add the flags `opens` (a new choice of host) and `moves` (an open handle changed its host).
-
-    A move is a sign that the gateway does not bind as predicted. `gap` is the time since the lane's
-    previous message, and `switches` means that this one has another host. `chooses` means that the
-    simulation made a new choice for it, which is believed only after an unusually long pause.
-    """
     gap = F.col("gap")
     switches = F.col("switches")
+    # `idle` is the idle limit of the channel whose handle binds the message, or 0 if none does.
+    is_bound = F.isnotnull(c.GROUP_ID) | (F.col("idle") > 0)
     is_pause = (gap > _PAUSE * F.lag(gap).over(lane)) & (gap > _PAUSE * F.lead(gap).over(lane))
-    opens = ~_is_bound() | gap.isNull() | switches | (F.col("chooses") & is_pause)
+    opens = ~is_bound | gap.isNull() | switches | (F.col("chooses") & is_pause)
     # A channel stops after it has been idle for too long, which closes its handle. Under a new
     # snapshot, it may have been restarted.
     channel_kept_running = (gap <= F.col("idle")) & ~F.col("is_new_snapshot")
     stayed_open = F.isnotnull(c.GROUP_ID) | channel_kept_running
-    return rows.withColumns({"opens": opens, "moves": switches & _is_bound() & stayed_open})
+    # A move is a sign that the gateway does not bind as predicted.
+    rows = rows.withColumns({"opens": opens, "moves": switches & is_bound & stayed_open})
 
-
-def _with_opener(rows: DataFrame, lane: WindowSpec) -> DataFrame:
-    """Add `opener`, the visit whose choice of host a message follows, and the flag `is_first`.
-
-    `is_first` marks the messages that follow a bound handle's first recorded choice. That choice
-    may really have been made before the records begin.
-    """
     so_far = lane.rowsBetween(Window.unboundedPreceding, Window.currentRow)
     opener = F.when(F.col("opens"), F.col("visit"))
-    return rows.withColumns(
+    rows = rows.withColumns(
         {
             "opener": F.last(opener, ignorenulls=True).over(so_far),
-            "is_first": _is_bound() & (F.count(opener).over(so_far) == 1),
+            # A bound handle's first recorded choice may really have been made before the records.
+            "is_first": is_bound & (F.count(opener).over(so_far) == 1),
         }
     )
+    counts = rows.groupBy("visit", "opener", "is_first").agg(
+        F.count("*").alias(RECORD_COUNT),
+        F.min(c.PUT_SEQ).alias(FIRST_SEQ),
+        *(F.count(F.when(F.col(name), 1)).alias(name) for name in ("opens", "switches", "moves")),
+    )
+    return [*to_arrow(counts).to_pylist()]

@@ -140,13 +140,16 @@ def match_records(lake: TableSource, outcomes: DataFrame, selection: RecordFilte
         *(F.col(name).alias(f"own_{name}") for name in (c.OBJECT_NAME, c.PUT_TIME)),
         *_OUTCOME,
     )
+    has_seq = F.col(c.PUT_SEQ).isNotNull()
+    # The join by message_id is for the records that have no put_seq. A join that no record needs is
+    # left out, to save its cost.
+    identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
     parts: list[DataFrame] = []
-    for has_seq in _match_keys_in_use(records):
-        if has_seq:
+    for (is_by_seq,) in identified.select(has_seq).distinct().collect():
+        if is_by_seq:
             parts += _match_by_put_seq(lake, records, outcomes)
         else:
-            no_seq = F.col(c.PUT_SEQ).isNull() & F.col(c.MESSAGE_ID).isNotNull()
-            usable = _comparable_records(records).where(no_seq).drop(c.PUT_SEQ)
+            usable = identified.where(~has_seq).drop(c.PUT_SEQ)
             routed = outcomes.withColumn(c.PUT_SEQ, F.col(_ROUTED_SEQ))
             parts += _match_distinct(usable, routed, c.MESSAGE_ID)
     parts.append(_unmatchable_records(records))
@@ -213,17 +216,6 @@ def _has_result() -> Column:
     return reduce(Column.__or__, has_fields, failed)
 
 
-def _match_keys_in_use(records: DataFrame) -> Sequence[bool]:
-    """Return which joins are needed: True for one by put_seq, and False for one by message_id.
-
-    The join by message_id is for the records that have no put_seq. A join that no record needs is
-    left out, to save its cost.
-    """
-    has_seq = F.col(c.PUT_SEQ).isNotNull()
-    identified = _comparable_records(records).where(has_seq | F.col(c.MESSAGE_ID).isNotNull())
-    return [bool(row[0]) for row in identified.select(has_seq).distinct().collect()]
-
-
 def _comparable_records(records: DataFrame) -> DataFrame:
     """Keep the observed routes that have a queue manager, and a destination or a reason code.
 
@@ -243,7 +235,9 @@ def _match_by_put_seq(
     routed = by_seq.withColumn(_ROUTED_SEQ, F.col(c.PUT_SEQ))
     # A put_seq can have several outcomes, as for the copies of a publication. Otherwise a plain
     # join is enough, and is cheaper.
-    if _has_publications(lake) or not _repeated_keys(routed, c.PUT_SEQ).isEmpty():
+    is_topic = (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value) | F.col(c.TOPICSTR).isNotNull()
+    has_publications = not lake.read_or_empty(ROUTE_PLANS.name).where(is_topic).isEmpty()
+    if has_publications or not _repeated_keys(routed, c.PUT_SEQ).isEmpty():
         return _match_distinct(usable, routed, c.PUT_SEQ)
     return [_join_outcomes(usable, routed, c.PUT_SEQ).select(*_COLUMNS)]
 
@@ -339,12 +333,6 @@ def _best_copy(pairs: DataFrame, key: str) -> DataFrame:
     agrees = F.when(F.col(WHY_NOT).isNull(), F.col(f"copy.{AGREES}"))
     columns = {name: F.col(f"copy.{name}") for name in (*_OUTCOME, *_RECORDED_PUT)}
     return marked.withColumns(columns | {AGREES: agrees}).select(*_COLUMNS)
-
-
-def _has_publications(lake: TableSource) -> bool:
-    plans = lake.read_or_empty(ROUTE_PLANS.name)
-    is_topic = F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value
-    return not plans.where(is_topic | F.col(c.TOPICSTR).isNotNull()).isEmpty()
 
 
 def _repeated_keys(outcomes: DataFrame, key: str) -> DataFrame:

@@ -9,6 +9,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import QUEUES, ROUTE_CANDIDATES, ROUTE_PLANS
@@ -53,9 +54,7 @@ def shared_plans(lake: Lake, selected: str | None) -> DataFrame:
     """
     # Hash a plan's row, and a candidate's row, without the columns that depend on the name.
     plan_hash, candidate_hash = (
-        F.xxhash64(
-            F.to_json(F.struct(*(name for name in table.names if name not in _NAME_COLUMNS)))
-        )
+        F.xxhash64(F.to_json(F.struct(*other_than(table.names, *_NAME_COLUMNS))))
         for table in (ROUTE_PLANS, ROUTE_CANDIDATES)
     )
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name).groupBy(c.PLAN_ID)

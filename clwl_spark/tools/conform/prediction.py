@@ -13,6 +13,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, RouteSource
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
+from clwl_spark.routing.paths.model import ARRIVED
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.settings import parse_duration
@@ -50,7 +51,8 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
     hops = lake.read_or_empty(HOPS.name)
     outcomes = lake.read(OUTCOMES.name).withColumn(STORED_REASON, F.col(c.REASON))
 
-    if _has_unknown_binds(messages, period):
+    has_unknown_bind = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
+    if not messages.where(has_unknown_bind & period.condition()).isEmpty():
         messages = _with_inferred_binds(messages)
     else:
         messages = messages.withColumns({RUN: F.lit(None).cast("bigint"), _ROTATES: F.lit(False)})
@@ -68,10 +70,9 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
     return Prediction(messages, _with_simulated_routes(outcomes, first_hops, last_run), hops)
 
 
-def _has_unknown_binds(messages: DataFrame, period: RecordFilter) -> bool:
-    """Return whether MQ recorded some message's route, but not how its queue was opened."""
-    is_unknown = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
-    return not messages.where(is_unknown & period.condition()).isEmpty()
+def has_arrived() -> Column:
+    """True for the hop at which a message arrives."""
+    return F.col(hop_columns.DISPOSITION).isin([disposition.value for disposition in ARRIVED])
 
 
 def _is_copied_from_record() -> Column:

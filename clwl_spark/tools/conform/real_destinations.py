@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pyspark.sql import Column, DataFrame
+from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.checks.splits import (
@@ -29,7 +29,7 @@ from clwl_spark.lakehouse.views.kept_columns import read_kept_types
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.routing.paths.model import ARRIVED, Put
+from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -54,7 +54,7 @@ from clwl_spark.tools.conform.match import (
 )
 from clwl_spark.tools.conform.model import Difference
 from clwl_spark.tools.conform.names import OTHER_NAMES, SHARED_PLAN, shared_plans
-from clwl_spark.tools.conform.prediction import Prediction
+from clwl_spark.tools.conform.prediction import Prediction, has_arrived
 from clwl_spark.tools.conform.ways import Ways, find_ways
 
 REAL_DESTINATION: Final = "real_destination"
@@ -153,7 +153,15 @@ class RealDestinations:
         compared = puts.where(F.isnull(WHY_NOT) & F.isnotnull("route"))
         self._routes = compared.groupBy(*_KEY).agg(F.max("route").alias("route"))
 
-        puts = _with_agreement(puts)
+        # If the real destination shows the sender's choice (`first_host`), that is compared with
+        # the predicted first hop. Otherwise it is compared with the simulated end.
+        first_host = F.col("first_host")
+        has_same_end = F.col("is_only_end") | F.col(REAL_DESTINATION).eqNullSafe(F.col(FINAL_QMGR))
+        has_same_start = (F.col(c.REASON) == 0) & first_host.eqNullSafe(F.col(c.DEST_QMGR))
+        agrees = F.when(first_host.isNull(), has_same_end).otherwise(has_same_start)
+        puts = puts.withColumns(
+            {SEEN[c.DEST_QMGR]: first_host, AGREES: F.when(F.isnull(WHY_NOT), agrees)}
+        )
         own = puts.select(*among(pairs.columns, puts.columns))
         return pairs.unionByName(own, allowMissingColumns=True)
 
@@ -331,21 +339,6 @@ def _count_kinds(puts: DataFrame) -> Sequence[Row]:
     return list(to_arrow(counted).sort_by(FIRST_SEQ).to_pylist())
 
 
-def _with_agreement(puts: DataFrame) -> DataFrame:
-    """Add AGREES: whether each put went where predicted, or null if it cannot be compared.
-
-    If the real destination shows the sender's choice (`first_host`), that is compared with the
-    predicted first hop. Otherwise it is compared with the simulated end.
-    """
-    first_host = F.col("first_host")
-    has_same_end = F.col("is_only_end") | F.col(REAL_DESTINATION).eqNullSafe(F.col(FINAL_QMGR))
-    has_same_start = (F.col(c.REASON) == 0) & first_host.eqNullSafe(F.col(c.DEST_QMGR))
-    agrees = F.when(first_host.isNull(), has_same_end).otherwise(has_same_start)
-    return puts.withColumns(
-        {SEEN[c.DEST_QMGR]: first_host, AGREES: F.when(F.isnull(WHY_NOT), agrees)}
-    )
-
-
 def _shown(put: Put, count: Row) -> Put:
     """Return the put under which the results list some messages.
 
@@ -355,19 +348,15 @@ def _shown(put: Put, count: Row) -> Put:
     return replace(put, object_name=name, bind=Bind.AS_Q_DEF.value)
 
 
-def _stated_end(lake: Lake) -> Column:
-    """Return a put's real destination; null for a blank, or a placeholder such as NULL."""
+def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
+    """Return the puts that have a real destination, each with that and its bind option."""
+    # A blank or a placeholder such as NULL is no destination. Some of these words, such as NA, can
+    # also name a queue manager.
     placeholders = [word.upper() for word in NULL_WORDS]
-    # Some of these words, such as NA, can also name a queue manager.
     named = lake.in_memory(QUEUE_MANAGERS.name, c.QMGR, placeholders, names=[c.QMGR])
     missing = {"", *placeholders} - set(named[c.QMGR].to_pylist())
     name = F.trim(F.get_json_object(KEPT_VALUES, f"$.{REAL_DESTINATION}"))
-    return F.when(~F.upper(name).isin(sorted(missing)), name)
-
-
-def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
-    """Return the puts that have a real destination, each with that and its bind option."""
-    stated_end = _stated_end(lake)
+    stated_end = F.when(~F.upper(name).isin(sorted(missing)), name)
     # If two exports have the same put, the later one is stored in `repeated_puts`. It may be the
     # only one with a real destination.
     same_put = [c.QMGR, c.PUT_TIME, c.OBJECT_NAME, c.MESSAGE_ID]
@@ -384,11 +373,9 @@ def _stated_ends(lake: Lake, messages: DataFrame) -> DataFrame:
 
 def _simulated_ends(hops: DataFrame) -> DataFrame:
     """Return where each message arrives or is dead-lettered, and whether any hop binds it."""
-    arrived = [disposition.value for disposition in ARRIVED]
-    has_arrived = F.col(hop_columns.DISPOSITION).isin(arrived)
     is_dead_letter = F.col(hop_columns.DISPOSITION) == Disposition.DEAD_LETTERED.value
     return hops.groupBy(*_KEY).agg(
-        F.max(F.when(has_arrived, F.col(FINAL_QMGR))).alias(FINAL_QMGR),
+        F.max(F.when(has_arrived(), F.col(FINAL_QMGR))).alias(FINAL_QMGR),
         F.max(F.when(is_dead_letter, F.col(FINAL_QMGR))).alias("dead_letter_qmgr"),
         F.max(F.coalesce(c.BOUND, F.lit(False))).alias(_ANY_BOUND),
     )

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from html import escape
+from operator import itemgetter
 from typing import Any, Final
 
 from rich.console import RenderableType
@@ -168,10 +169,24 @@ def render_conformity(conformity: Conformity, limit: int) -> list[RenderableType
     """Render the comparison of predicted and observed routes for a terminal."""
     parts: list[RenderableType] = [Text(verdict_summary(conformity), style="bold")]
     parts += _difference_paragraphs(conformity, limit)
-    parts += _shares_table(conformity.shares[:limit])
+    shares = _share_rows(conformity.shares[:limit])
+    if shares:
+        cells = [tuple(row.values()) for row in shares]
+        figures = ("choices", "weights", "routed", "recorded")
+        parts += [Text(), Listing(tuple(shares[0]), cells, figures, "Shares")]
     if conformity.differences[limit:] or conformity.shares[limit:]:
         parts.append(Text("There are more: raise --limit, or use --json."))
-    parts += [*_not_compared_table(conformity), *_counts_table(conformity, limit)]
+    if conformity.not_compared:
+        cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
+        parts += [Text(), Listing(("why", "records"), cells, ("records",), "Not compared")]
+    if conformity.counts:
+        interval = itemgetter(c.QMGR, c.CHANNEL, "from", "to")
+        cells = [
+            (*interval(row), f"{row['counted']:,}", f"{row['predicted']:,}")
+            for row in conformity.counts[:limit]
+        ]
+        heads = ("put on", "channel", "from", "to", "counted", "predicted")
+        parts += [Text(), Listing(heads, cells, heads[-2:], "Message counts by channel")]
     return [*parts, Text(), Text(conformity_summary(conformity), style="dim")]
 
 
@@ -189,16 +204,6 @@ def _difference_paragraphs(conformity: Conformity, limit: int) -> Iterator[Text]
         yield from (Text(), Text(title, style="bold"))
         yield from (Text(f"  {line}") for line in (text, *shown_causes, advice))
         previous_causes = causes
-
-
-def _shares_table(shares: Rows) -> list[RenderableType]:
-    rows = _share_rows(shares)
-    if not rows:
-        return []
-    headings = tuple(rows[0])
-    cells = [tuple(row.values()) for row in rows]
-    numbers = ("choices", "weights", "routed", "recorded")
-    return [Text(), Listing(headings, cells, numbers, "Shares")]
 
 
 def _share_rows(shares: Rows) -> list[dict[str, str]]:
@@ -226,29 +231,3 @@ def _share_rows(shares: Rows) -> list[dict[str, str]]:
                 row |= dict.fromkeys(("put on", "to", "choices", "verdict"), "")
             rows.append(row)
     return rows
-
-
-def _not_compared_table(conformity: Conformity) -> list[RenderableType]:
-    if not conformity.not_compared:
-        return []
-    cells = [(row[c.REASON], f"{row['n']:,}") for row in conformity.not_compared]
-    return [Text(), Listing(("why", "records"), cells, ("records",), "Not compared")]
-
-
-def _counts_table(conformity: Conformity, limit: int) -> list[RenderableType]:
-    if not conformity.counts:
-        return []
-    numbers = ("counted", "predicted")
-    cells = [
-        (
-            row[c.QMGR],
-            row[c.CHANNEL],
-            row["from"],
-            row["to"],
-            f"{row['counted']:,}",
-            f"{row['predicted']:,}",
-        )
-        for row in conformity.counts[:limit]
-    ]
-    heads = ("put on", "channel", "from", "to", *numbers)
-    return [Text(), Listing(heads, cells, numbers, "Message counts by channel")]

@@ -44,7 +44,10 @@ def ruled_out_causes(lake: Lake, pairs: DataFrame, split: Split) -> set[str]:
     # Regular turns show that no host was unavailable for a while.
     if _is_steady(choices, split):
         causes.add("STATUS_KNOWN_LATE")
-        if _all_binds_are_recorded(lake, choices):
+        # No bind option was assumed if the message of every choice has one.
+        key = [c.QMGR, c.PUT_SEQ]
+        stated = lake.read_or_empty(MESSAGES.name).where(F.col(c.BIND).isNotNull())
+        if choices.join(stated.select(*key), key, "left_anti").isEmpty():
             causes.add("BINDING")
     # A split is skewed if the known puts on its channels already move it away from the weights.
     # Other puts cannot be ruled out then.
@@ -64,13 +67,6 @@ def _choices_of(pairs: DataFrame, split: Split) -> DataFrame:
         .withColumn(c.CHANNEL, F.coalesce(channel, *implied))
     )
     return sent.where(F.col(IS_CHOICE) & F.col(c.PLAN_ID).isin(split.plan_ids))
-
-
-def _all_binds_are_recorded(lake: Lake, choices: DataFrame) -> bool:
-    """Return whether the message of every choice has a bind option, so that none was assumed."""
-    key = [c.QMGR, c.PUT_SEQ]
-    stated = lake.read_or_empty(MESSAGES.name).where(F.col(c.BIND).isNotNull())
-    return choices.join(stated.select(*key), key, "left_anti").isEmpty()
 
 
 def _is_steady(choices: DataFrame, split: Split) -> bool:

@@ -6,17 +6,18 @@ last chosen, and a factor, which grows with each choice according to its weight.
 Source: SEMANTICS 5 (balancing).
 """
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from math import log2
+from operator import itemgetter
 from typing import Final
 
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, LARGEST_STEP
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.conform.causes import CAUSES
@@ -32,18 +33,15 @@ _Leads = dict[tuple[_Channel, _Channel], int]
 """By (chosen, other), the least by which the initial factor of `other` exceeds that of `chosen`."""
 
 
-def first_choices(pairs: DataFrame, qmgrs: Sequence[str]) -> defaultdict[str, list[Row]]:
+def first_choices(pairs: DataFrame, qmgrs: Sequence[str]) -> dict[str, list[Row]]:
     """Read the first recorded choices of each of these senders, in put order."""
-    records = defaultdict(list)
-    if qmgrs:
-        choices = pairs.where(
-            F.col(c.QMGR).isin(*qmgrs) & F.col(WHY_NOT).isNull() & F.col(IS_CHOICE)
-        )
-        turn = F.row_number().over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ)).alias("turn")
-        turns = choices.select(c.QMGR, turn, c.PLAN_ID, AGREES, *SEEN.values())
-        for row in to_arrow(turns.where(F.col("turn") <= _MAX_CHOICES)).sort_by("turn").to_pylist():
-            records[row[c.QMGR]].append(row)
-    return records
+    if not qmgrs:
+        return {}
+    choices = pairs.where(F.col(c.QMGR).isin(*qmgrs) & F.col(WHY_NOT).isNull() & F.col(IS_CHOICE))
+    turn = F.row_number().over(Window.partitionBy(c.QMGR).orderBy(c.PUT_SEQ)).alias("turn")
+    turns = choices.select(c.QMGR, turn, c.PLAN_ID, AGREES, *SEEN.values())
+    rows = to_arrow(turns.where(F.col("turn") <= _MAX_CHOICES)).sort_by("turn").to_pylist()
+    return group_by(rows, itemgetter(c.QMGR))
 
 
 def with_start(

@@ -73,22 +73,15 @@ def authority_findings(
 
         # A risk affects only tools, so its age does not matter, and it explains no failed call.
         if finding.impact != Impact.RISK:
-            finding = _suspected_unless_recent(finding, latest, is_old)
+            # A denial may be over if its latest entry is old or has no time.
+            time, _ = latest.order
+            if not time or is_old(latest):
+                finding = replace(finding, impact=Impact.SUSPECTED, established=False)
+                if time:
+                    note = f"The log shows no such entry after {format_log_time(time)}."
+                    finding = replace(finding, summary=f"{finding.summary} {note}")
             finding = _with_subjects(finding, denial, values)
         yield finding
-
-
-def _suspected_unless_recent(
-    finding: Finding, latest: LogEvent, is_old: Callable[[LogEvent], bool]
-) -> Finding:
-    """Downgrade a denial that may be over, because its latest entry is old or has no time."""
-    time, _ = latest.order
-    if not time:
-        return replace(finding, impact=Impact.SUSPECTED, established=False)
-    if is_old(latest):
-        summary = f"{finding.summary} The log shows no such entry after {format_log_time(time)}."
-        return replace(finding, summary=summary, impact=Impact.SUSPECTED, established=False)
-    return finding
 
 
 def _is_connect(denial: _Denial, values: dict[str, str]) -> bool:

@@ -1,8 +1,9 @@
 """The part of a diagnosis that needs an engine: definitions, status and traffic."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from clwl_spark.checks.channels import in_doubt_findings, worst_channel_status
 from clwl_spark.checks.snapshot import follow_usage, snapshot_findings
@@ -28,6 +29,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.routing.paths.verdicts import describe_assumptions
 from clwl_spark.routing.plans.class_counts import merged_by_class
+from clwl_spark.rows import sum_by
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, OBSERVED_ROUTES, SNAPSHOTS, XMITQ_LINKS
@@ -106,7 +108,13 @@ def examine_estate(
 
     rule_set = context.rule_set()
     paths = paths or Paths(_open_network(context, snapshot_id, files), rule_set)
-    _check_sender_is_defined(put_to_explain, paths.network, files)
+    defined = paths.network.defined
+    if put_to_explain and put_to_explain.qmgr not in defined:
+        hint = "; use --observer NAME for files that name none" if files.guessed else ""
+        raise UsageError(
+            f"there are no definitions of queue manager {put_to_explain.qmgr!r}: "
+            f"{did_you_mean(put_to_explain.qmgr, defined)}{hint}"
+        )
 
     checks = _Checks(context, paths, files, loaded, puts_in_files)
     diagnosis, split = checks.run(put_to_explain, rule_set.algorithm)
@@ -129,15 +137,6 @@ def examine_estate(
         split=split,
         applications=checks.history.applications,
     )
-
-
-def _check_sender_is_defined(put: Put | None, network: Network, files: EvidenceFiles) -> None:
-    if put and put.qmgr not in network.defined:
-        hint = "; use --observer NAME for files that name none" if files.guessed else ""
-        raise UsageError(
-            f"there are no definitions of queue manager {put.qmgr!r}: "
-            f"{did_you_mean(put.qmgr, network.defined)}{hint}"
-        )
 
 
 class _Checks:
@@ -167,34 +166,34 @@ class _Checks:
         # Names that are routed alike, such as dynamic queues, count as one.
         self.traffic = puts_in_lake + Counter(merged_by_class(puts_in_files, paths))
 
-    def run(
-        self, put_to_explain: Put | None, algorithm: Algorithm
-    ) -> tuple[Diagnosis, PutSplit | None]:
+    def run(self, put: Put | None, algorithm: Algorithm) -> tuple[Diagnosis, PutSplit | None]:
         """Return the unranked findings, and the split of the put that the user asks about."""
-        if put_to_explain is None:
-            return _diagnose_unranked(self._usage(None)), None
-        put = _with_usual_bind(put_to_explain, self.traffic)
-        diagnosis = _diagnose_unranked(self._usage(put))
-        split, skew_causes = self._explain_split(put, algorithm)
+        standbys = declared_standbys(self.context.source)
+        usage_of = partial(follow_usage, self.paths, self.traffic)
+        if put is None:
+            return _diagnose_unranked(usage_of(None, self.history, standbys)), None
+
+        # These are the recorded puts with the same sender and target.
+        recorded = [other for other in self.traffic if put_names(other) == put_names(put)]
+        # Use the bind option that most of its messages have, since it can change the path.
+        binds = sum_by((other.bind, self.traffic[other]) for other in recorded)
+        put = replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
+        diagnosis = _diagnose_unranked(usage_of(put, self.history, standbys))
+        split, skew_causes = self._explain_split(put, recorded, algorithm)
         return replace(diagnosis, findings=[*diagnosis.findings, *skew_causes]), split
 
-    def _usage(self, put_to_explain: Put | None) -> FlowUsage:
-        standbys = declared_standbys(self.context.source)
-        return follow_usage(self.paths, self.traffic, put_to_explain, self.history, standbys)
-
-    def _explain_split(self, put: Put, algorithm: Algorithm) -> tuple[PutSplit, list[Finding]]:
+    def _explain_split(
+        self, put: Put, recorded: Sequence[Put], algorithm: Algorithm
+    ) -> tuple[PutSplit, list[Finding]]:
         """Predict a put's split. If it has messages, add the real split and any causes of skew."""
         paths = self.paths
         split = predict_split(paths, paths.flow(put), algorithm)
-        # These are the recorded puts with the same sender and target. 1.0 is the share of their
-        # messages that a finding affects.
-        matching_puts = [
-            (other, 1.0) for other in self.traffic if put_names(other) == put_names(put)
-        ]
-        if not matching_puts:
+        if not recorded:
             return split, []
         split, causes = with_traffic(paths, split, self._traffic_to_route(put))
-        flows = FlowUsage(paths, {}, self.traffic, history=self.history).affected(matching_puts)
+        usage = FlowUsage(paths, {}, self.traffic, history=self.history)
+        # A finding affects all of these puts' messages.
+        flows = usage.affected([(other, 1.0) for other in recorded])
         return split, [replace(finding, flows=flows) for finding in causes]
 
     def _traffic_to_route(self, put: Put) -> Traffic:
@@ -218,15 +217,6 @@ class _Checks:
             options=route_options(context.settings),
             lake=None if is_in_files or self.is_edited else context.lake,
         )
-
-
-def _with_usual_bind(put: Put, traffic: Mapping[Put, int]) -> Put:
-    """Give a put the bind option that most of its messages have, since it can change the path."""
-    binds: Counter[str] = Counter()
-    for other, messages in traffic.items():
-        if put_names(other) == put_names(put):
-            binds[other.bind] += messages
-    return replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
 
 
 def _diagnose_unranked(usage: FlowUsage) -> Diagnosis:
@@ -292,25 +282,20 @@ def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFile
     return open_network(MemoryTables(lake.spark, tables=tables), name)
 
 
-def _begins_after_logs(context: Context, snapshot_id: str, files: EvidenceFiles) -> bool:
-    """Return whether a snapshot takes effect after the last entry of the error logs."""
-    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
-    # Without any logged time, "9999" makes every snapshot count as older.
-    log_end = max(files.logs.latest.values(), default="9999")
-    # A snapshot that was built only from the files has no row, so the result is then True.
-    return all(
-        valid_from and valid_from.isoformat() > log_end
-        for valid_from in heads[c.VALID_FROM].to_pylist()
-    )
-
-
 def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:
     """Return a function that looks up a channel's status, to compare it with the error logs.
 
     A snapshot that is older than the end of the logs cannot show whether a logged failure is over.
     Then only the status in the given files is used.
     """
-    is_recent = _begins_after_logs(context, network.snapshot_id, files)
+    heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
+    # Without any logged time, "9999" makes every snapshot count as older.
+    log_end = max(files.logs.latest.values(), default="9999")
+    # A snapshot that was built only from the files has no row, and so counts as recent.
+    is_recent = all(
+        valid_from and valid_from.isoformat() > log_end
+        for valid_from in heads[c.VALID_FROM].to_pylist()
+    )
     sources = tuple(f"{reading.source}:" for reading in files.readings)
 
     def status_of(qmgr: str, channel: str) -> str | None:

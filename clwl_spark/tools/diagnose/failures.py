@@ -24,6 +24,7 @@ from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.routing.paths.model import Ending, Put
+from clwl_spark.rows import without_empty
 from clwl_spark.tools.diagnose.authority import NOT_AUTHORIZED, channel_subjects, denial_subject
 from clwl_spark.tools.diagnose.logs import is_long_before
 
@@ -200,8 +201,16 @@ def _waiting_finding(failure: Failure) -> Finding:
 
 def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) -> Finding:
     put = failure.put
-    summary = _describe_failed_put(failure, code)
-    fix = fill_template(reason_code(code).fix, {"queue": put.object_name})
+    reason = reason_code(code)
+    # Without a dead-letter queue in the failure, the put was refused to the application.
+    if failure.queue is None:
+        count = "A put" if failure.messages == 1 else f"{failure.messages:,} puts"
+        summary = f"{count} from {put.qmgr} to {put.target} failed with {reason}."
+    else:
+        count = counted(failure.messages, "message")
+        verb = plural(failure.messages, "was", "were")
+        summary = f"{count} for {put.target} {verb} dead-lettered with {reason}."
+    fix = fill_template(reason.fix, {"queue": put.object_name})
     if _is_deleted_dynamic_queue(failure, prefixes):
         summary += " The name is that of a dynamic queue, which was deleted before the reply came."
         fix = (
@@ -232,18 +241,6 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
         subjects=(denial_subject(put.qmgr, put.object_name),) if is_denied else (),
         explains=() if failure.queue is None else dead_letters,
     )
-
-
-def _describe_failed_put(failure: Failure, code: int) -> str:
-    put = failure.put
-    reason = reason_code(code)
-    # Without a dead-letter queue in the failure, the put was refused to the application.
-    if failure.queue is None:
-        count = "A put" if failure.messages == 1 else f"{failure.messages:,} puts"
-        return f"{count} from {put.qmgr} to {put.target} failed with {reason}."
-    count = counted(failure.messages, "message")
-    verb = plural(failure.messages, "was", "were")
-    return f"{count} for {put.target} {verb} dead-lettered with {reason}."
 
 
 def _replay_failure(
@@ -282,8 +279,22 @@ def _replay_failure(
     finding = _with_cause(finding, failure, flow, paths, find_stored)
     # A retry uses the names in the dead letter's header, which may not be those that were followed.
     if flow.put == failure.put and not flow.problems and _can_be_checked(failure, flow, paths):
-        return _with_successful_retry(finding, failure)
-    return _with_doubtful_retry(finding, harms, keeps_fix=finding.fix != usual_fix)
+        fix = "Retry the messages with the dead-letter queue handler, runmqdlq."
+        if failure.queue is None:
+            fix = (
+                "Retry the put. If it still fails, capture the definitions and DISPLAY QCLUSTER "
+                "again."
+            )
+        text = "With the definitions given, a retry would now succeed."
+        return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="succeeds")
+    if harms:
+        text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
+        # A fix that names the object at fault is needed as well.
+        keeps_fix = finding.fix != usual_fix
+        fix = f"{finding.fix} Before a retry: " * keeps_fix + as_sentence(harms[0].fix)
+        return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="fails")
+    text = "The snapshot does not show whether a retry would succeed."
+    return replace(finding, summary=f"{finding.summary} {text}")
 
 
 def _is_same_harm(harm: Ending, failure: Failure) -> bool:
@@ -328,29 +339,6 @@ def _with_stored_cause(finding: Finding, failure: Failure, find_stored: FindStor
         confirm=display if is_about_queue else finding.confirm,
         root_causes=frozenset([ending.stored_cause]),
     )
-
-
-def _with_doubtful_retry(finding: Finding, harms: Sequence[Ending], *, keeps_fix: bool) -> Finding:
-    """Add that a retry would fail for another reason, if there are `harms`, or else that it may.
-
-    `keeps_fix` means that the finding's fix names the object at fault, and is needed as well.
-    """
-    if harms:
-        text = f"A retry would not arrive either, for another reason: {harms[0].detail}."
-        fix = f"{finding.fix} Before a retry: " * keeps_fix + as_sentence(harms[0].fix)
-        return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="fails")
-    text = "The snapshot does not show whether a retry would succeed."
-    return replace(finding, summary=f"{finding.summary} {text}")
-
-
-def _with_successful_retry(finding: Finding, failure: Failure) -> Finding:
-    fix = "Retry the messages with the dead-letter queue handler, runmqdlq."
-    if failure.queue is None:
-        fix = (
-            "Retry the put. If it still fails, capture the definitions and DISPLAY QCLUSTER again."
-        )
-    text = "With the definitions given, a retry would now succeed."
-    return replace(finding, summary=f"{finding.summary} {text}", fix=fix, retry="succeeds")
 
 
 def _can_be_checked(failure: Failure, flow: Flow, paths: Paths) -> bool:
@@ -412,8 +400,19 @@ def _logged_call_finding(
     It is harm only if the call is recent, names a queue, channel or user, and has a reason that a
     retry does not normally cure. `is_old` means that the log continues for hours after the call.
     """
-    finding = _call_finding(call, _call_evidence(call, occurrences))
-    finding = replace(finding, entries=occurrences.total)
+    fields = {
+        "call": call.verb,
+        "reason": call.reason,
+        "topic" if call.is_topic else "queue": call.name,
+        "queue manager": call.qmgr,
+        "channel": call.channel,
+        "host": call.host,
+        "user": call.user,
+        "last at": occurrences.time[:19],
+    }
+    text = ", ".join(f"{label} {value}" for label, value in without_empty(fields).items())
+    evidence = Evidence(occurrences.source.file, occurrences.line, text)
+    finding = replace(_call_finding(call, evidence), entries=occurrences.total)
     is_recent = occurrences.time and not is_old
     is_named = call.name or call.channel or call.user
     if is_recent and is_named and call.reason not in _TRANSIENT_REASONS:
@@ -438,21 +437,6 @@ def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
     The queue manager that the log itself belongs to does not count as a detail.
     """
     return call == Call(call.reason, qmgr=occurrences.source.qmgr)
-
-
-def _call_evidence(call: Call, occurrences: Occurrences) -> Evidence:
-    fields = {
-        "call": call.verb,
-        "reason": call.reason,
-        "topic" if call.is_topic else "queue": call.name,
-        "queue manager": call.qmgr,
-        "channel": call.channel,
-        "host": call.host,
-        "user": call.user,
-        "last at": occurrences.time[:19],
-    }
-    text = ", ".join(f"{label} {value}" for label, value in fields.items() if value)
-    return Evidence(occurrences.source.file, occurrences.line, text)
 
 
 def _call_finding(call: Call, evidence: Evidence) -> Finding:
@@ -610,19 +594,14 @@ def _connection_note(call: Call, qmgr: str, network: Network) -> str:
         ending = _suggest_similar(qmgr, sorted(network.defined))
         return f"The definitions have no queue manager {qmgr}{ending}"
     if call.reason == _UNKNOWN_CHANNEL and call.channel:
-        return _unknown_channel_note(call.channel, qmgr, network)
+        if not network.has_all_channels(qmgr) or network.channel(qmgr, call.channel):
+            return ""
+        ending = _suggest_similar(call.channel, sorted(network.definitions(qmgr, "channel")))
+        return f"The definitions of {qmgr} have no channel {call.channel}{ending}"
     used_ports = re.findall(r"\((\d+)\)", call.host)
     if call.reason == _NO_LISTENER and used_ports:
         return _wrong_port_note(used_ports, qmgr, network)
     return ""
-
-
-def _unknown_channel_note(channel: str, qmgr: str, network: Network) -> str:
-    """Return a sentence if `qmgr` certainly does not define the client's channel; otherwise ""."""
-    if not network.has_all_channels(qmgr) or network.channel(qmgr, channel):
-        return ""
-    ending = _suggest_similar(channel, sorted(network.definitions(qmgr, "channel")))
-    return f"The definitions of {qmgr} have no channel {channel}{ending}"
 
 
 def _wrong_port_note(used_ports: Sequence[str], qmgr: str, network: Network) -> str:

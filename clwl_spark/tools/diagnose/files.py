@@ -71,6 +71,7 @@ class EvidenceFiles:
         traffic: the names and paths of files and Delta tables that may be traffic. They are unread.
         recognized: how many of the `count` files have logs, browsed messages or failed calls.
         encoding: of the files that are not Unicode.
+        from_mq: the files that seem to come from MQ, so that failing to parse one is damage.
     """
 
     damage: Damage = field(default_factory=Damage)
@@ -84,20 +85,16 @@ class EvidenceFiles:
     count: int = 0
     recognized: int = 0
     encoding: str | None = None
-    _from_mq: set[str] = field(default_factory=set)
+    from_mq: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self.logs = ErrorLogs(self.damage)
         self.browsed = BrowsedMessages(self.damage)
         self.calls = FailedCalls(self.damage)
 
-    def expect_evidence(self, name: str) -> None:
-        """Mark a file as coming from MQ, so that failing to parse it is reported as damage."""
-        self._from_mq.add(name)
-
     def not_recognized(self, name: str, advice: str = "") -> None:
         """Record an unrecognized file: as damaged if it seems to be MQ's, or else as skipped."""
-        if name in self._from_mq:
+        if name in self.from_mq:
             self.damage.add(name, 0, f"it seems to come from MQ, but is not recognized{advice}")
         else:
             self.skipped.add(name, 0, f"not recognized{advice}")
@@ -127,7 +124,7 @@ def evidence_files(
         if not file.exists():
             raise InputError(f"no such file or folder: {file}")
     with TemporaryDirectory(prefix="clwl-diagnose-") as folder:
-        sorter = _Sorter(EvidenceFiles(encoding=encoding), Path(folder), observer, encoding)
+        sorter = _Sorter(EvidenceFiles(encoding=encoding), Path(folder), observer)
         if files:
             sorter.add_paths(files)
         # One of the paths stood for standard input.
@@ -145,7 +142,6 @@ class _Sorter:
     found: EvidenceFiles
     folder: Path
     observer: str | None
-    encoding: str | None
     configurations: list[tuple[str, str]] = field(default_factory=list)
     """The name and text of each file's definitions or DISPLAY output."""
     unnamed: dict[str, str] = field(default_factory=dict)
@@ -157,7 +153,7 @@ class _Sorter:
 
         Delta tables are only listed, to be read later as message traffic.
         """
-        self.sources = find_definition_sources(paths, self.observer, self.encoding)
+        self.sources = find_definition_sources(paths, self.observer, self.found.encoding)
         # `passed` files cannot be read, such as pipes, so evidence may be missing. `skipped` files
         # are left out on purpose, such as backups.
         for unread in self.sources.passed:
@@ -205,7 +201,9 @@ class _Sorter:
         }
         for position, source in unnamed.items():
             is_sole = len(qmgrs_in_logs) == len(unnamed) == 1
-            qmgr = min(qmgrs_in_logs) if is_sole else _qmgr_named_after(source)
+            stem, _, _ = Path(source).name.partition(".")
+            valid_name = re.sub(r"[^A-Za-z0-9_]", "_", stem)[:48] or "_"
+            qmgr = min(qmgrs_in_logs) if is_sole else valid_name
             found.readings[position] = _read_configuration(self.unnamed[source], source, qmgr)
             found.guessed.add(qmgr)
             problem = f"it names no queue manager, so it was read as {qmgr}; use --observer NAME"
@@ -238,7 +236,7 @@ class _Sorter:
         `head` is the first block, which is already read from the stream `rest`. `path` is None if
         the content is not a file of its own, as for a member of an archive.
         """
-        text = decode(head, self.encoding)
+        text = decode(head, self.found.encoding)
         is_evidence = log_entries.is_log(text) or browsed.is_browsed(text)
         if not is_evidence and path is None:  # It may be traffic, which is read from a file.
             copy = self._copy_to_temporary_file(head, rest)
@@ -250,11 +248,11 @@ class _Sorter:
             return
         # A block can end within a character.
         whole_lines = head[: head.rfind(b"\n") + 1] if len(head) == _BLOCK else head
-        problem = encoding_problem(whole_lines or head, self.encoding)
+        problem = encoding_problem(whole_lines or head, self.found.encoding)
         if problem:
             self.found.damage.add(name, 0, problem)
         if _seems_to_come_from_mq(name, text):
-            self.found.expect_evidence(name)
+            self.found.from_mq.add(name)
 
         is_configuration = _has_configuration(text)
         if path and not (is_evidence or is_configuration):
@@ -263,7 +261,9 @@ class _Sorter:
             is_table = name.lower().endswith(_TABLES)
             is_configuration = not is_table and _reads_as_configuration(text, name)
 
-        blocks = decode_blocks(head, rest, self.encoding) if len(head) == _BLOCK else iter([text])
+        blocks = (
+            decode_blocks(head, rest, self.found.encoding) if len(head) == _BLOCK else iter([text])
+        )
         if not self._classify(blocks, name, is_configuration=is_configuration):
             if path is None or name.lower().endswith(_NO_TRAFFIC):
                 self.found.not_recognized(name)
@@ -298,14 +298,21 @@ class _Sorter:
             for block in _split_between_entries(blocks, name):
                 # Text from a web page has non-breaking spaces.
                 passages = unwrapper.passages(block.replace("\xa0", " "), line)
-                has_evidence, remainders = self._read_passages(passages)
-                is_recognized |= has_evidence
+                remainders = []
+                for passage in passages:
+                    has_evidence, remainder = self._read_passage(passage)
+                    is_recognized |= has_evidence
+                    remainders.append(remainder)
                 is_configuration = is_configuration or any(map(_has_configuration, remainders))
                 # In a log tool's JSON or CSV export, only the unwrapped text can be parsed.
                 if is_configuration and unwrapper.is_export:
                     definitions.add("".join(remainders), line)
                 elif is_configuration:
-                    definitions.add(self._without_message_bodies(block, passages), line)
+                    # The bodies of browsed messages must not be parsed as definitions.
+                    has_bodies = any(
+                        self.found.browsed.is_reading(each.source) for each in passages
+                    )
+                    definitions.add(browsed.without_bodies(block) if has_bodies else block, line)
                 line += block.count("\n")
         finally:  # A damaged archive ends the file early.
             self.found.logs.finish()
@@ -322,21 +329,6 @@ class _Sorter:
         if folder:
             return folder[1].replace("!", ".")  # In a folder's name, MQ writes ! for a period.
         return expand_observer(self.observer, name) or ""
-
-    def _read_passages(self, passages: Sequence[Passage]) -> tuple[bool, list[str]]:
-        """Collect the evidence in passages. Return whether there is any, and the text left over."""
-        has_evidence = False
-        remainders = []
-        for passage in passages:
-            is_evidence, remainder = self._read_passage(passage)
-            has_evidence |= is_evidence
-            remainders.append(remainder)
-        return has_evidence, remainders
-
-    def _without_message_bodies(self, block: str, passages: Sequence[Passage]) -> str:
-        """Blank out any browsed messages' bodies, so that they are not parsed as definitions."""
-        has_bodies = any(self.found.browsed.is_reading(passage.source) for passage in passages)
-        return browsed.without_bodies(block) if has_bodies else block
 
     def _parse_configurations(self) -> None:
         """Parse the collected definitions and DISPLAY output.
@@ -475,12 +467,6 @@ def _split_export(blocks: Iterator[str], name: str) -> Iterator[str]:
         parts = []
         size = 0
     yield "".join(parts)
-
-
-def _qmgr_named_after(file: str) -> str:
-    """Turn a file's name, up to its first period, into a valid name of at most 48 characters."""
-    stem, _, _ = Path(file).name.partition(".")
-    return re.sub(r"[^A-Za-z0-9_]", "_", stem)[:48] or "_"
 
 
 def _seems_to_come_from_mq(name: str, text: str) -> bool:

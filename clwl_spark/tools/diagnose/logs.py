@@ -10,7 +10,7 @@ common subject are merged later, into the one whose depth is closest to the root
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -48,22 +48,6 @@ _REPEATS: Final = 3
 _RECENT: Final = timedelta(days=1)
 
 
-@dataclass(frozen=True, slots=True)
-class _History:
-    """All that one log says about a channel: its starts, ends and errors.
-
-    Attributes:
-        log_end: the time of the log's latest entry.
-        status: as `StatusLookup` returns it.
-        worked_elsewhere: the latest normal end in any log of the same queue manager.
-    """
-
-    events: Sequence[LogEvent]
-    log_end: str
-    status: str | None
-    worked_elsewhere: str
-
-
 def _is_named(event: LogEvent) -> bool:
     return "channel" in event.values or "queue" in event.values
 
@@ -88,8 +72,17 @@ def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
                 continue
             for error in failure.errors:
                 denials.pop(id(error), None)
-        yield from _unknown_error_findings(failure.history.events, failure.cause, impact)
-        yield _with_assessment(_error_finding(failure.errors), impact, note)
+        yield from _unknown_error_findings(failure, impact)
+        finding = _error_finding(failure.errors)
+        # An error that is over must not be taken for the cause of a current symptom.
+        may_continue = impact.is_cause and impact != Impact.RISK
+        yield replace(
+            finding,
+            summary=f"{finding.summary} {note}".strip(),
+            impact=impact,
+            established=finding.established and impact == Impact.HARM,
+            subjects=finding.subjects if may_continue else (),
+        )
 
     def is_old(denial: LogEvent) -> bool:
         return is_long_before(_time(denial.order), logs.ends.get(denial.log, ""))
@@ -130,51 +123,30 @@ def _events_by_channel(logs: ErrorLogs) -> dict[tuple[Log, str], list[LogEvent]]
 
 def _last_failures(logs: ErrorLogs, status_of: StatusLookup) -> Iterator["_Failure"]:
     """Yield the last failure of each channel that has one, separately for each log."""
-    worked = _latest_normal_ends(logs)
-    for (log, name), events in _events_by_channel(logs).items():
-        errors = _latest_errors(events)
-        if errors:
-            status = status_of(log.qmgr, name)
-            history = _History(events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
-            yield _Failure(errors, history)
-
-
-def _with_assessment(finding: Finding, impact: Impact, note: str) -> Finding:
-    # An error that is over must not be taken for the cause of a current symptom.
-    may_continue = impact.is_cause and impact != Impact.RISK
-    return replace(
-        finding,
-        summary=f"{finding.summary} {note}".strip(),
-        impact=impact,
-        established=finding.established and impact == Impact.HARM,
-        subjects=finding.subjects if may_continue else (),
-    )
-
-
-def _unknown_error_findings(
-    events: Sequence[LogEvent], cause: LogEvent, impact: Impact
-) -> Iterator[Finding]:
-    """Yield extra findings for a channel's unrecognized log messages that carry a reason code.
-
-    A channel's main finding reports only one error, `cause`, so a different reason code would be
-    lost. Only the errors since the channel last worked count. They get the main finding's `impact`,
-    but no worse than UNCLEAR.
-    """
-    worked = _latest(events, "end")
-    for event in events:
-        is_hidden = event.values.get("reason") not in (None, cause.values.get("reason"))
-        if is_hidden and event.meaning.role == "unknown" and event.order > worked:
-            yield replace(_error_finding([event]), impact=max(impact, Impact.UNCLEAR), subjects=())
-
-
-def _latest_normal_ends(logs: ErrorLogs) -> dict[tuple[str, str], str]:
-    """Return when each channel of a named queue manager last ended normally, in any log."""
+    # When each channel of a named queue manager last ended normally, in any log.
     worked: dict[tuple[str, str], str] = defaultdict(str)
     for event in logs.events.values():
         if event.meaning.role == "end" and event.qmgr:
             key = (event.qmgr, event.values.get("channel", ""))
             worked[key] = max(worked[key], _time(event.order))
-    return worked
+    for (log, name), events in _events_by_channel(logs).items():
+        errors = _latest_errors(events)
+        if errors:
+            status = status_of(log.qmgr, name)
+            yield _Failure(errors, events, logs.ends.get(log, ""), status, worked[log.qmgr, name])
+
+
+def _unknown_error_findings(failure: "_Failure", impact: Impact) -> Iterator[Finding]:
+    """Yield extra findings for a channel's unrecognized log messages that carry a reason code.
+
+    A channel's main finding reports only one error, its cause, so a different reason code would be
+    lost. Only the errors since the channel last worked count. They get the main finding's `impact`,
+    but no worse than UNCLEAR.
+    """
+    for event in failure.events:
+        is_hidden = event.values.get("reason") not in (None, failure.cause.values.get("reason"))
+        if is_hidden and event.meaning.role == "unknown" and event.order > failure.worked:
+            yield replace(_error_finding([event]), impact=max(impact, Impact.UNCLEAR), subjects=())
 
 
 def _limit_certainty(finding: Finding, event: LogEvent) -> Finding:
@@ -254,16 +226,16 @@ def _latest_errors(events: Sequence[LogEvent]) -> list[LogEvent]:
     last_attempt = list(filter(is_of_last_attempt, errors))
     has_only_symptoms = all(_DEPTHS[error.meaning.role] < Depth.ERROR for error in last_attempt)
     if has_only_symptoms:
-        causes = [error for error in errors if _can_explain(error, _time(last_error))]
+        causes = [
+            error
+            for error in errors
+            if error.meaning.role == "failure"
+            and error.meaning.kind != "stopped"
+            and not is_long_before(_time(error.order), _time(last_error))
+        ]
         last_attempt += causes[:1]
     roles = list(_DEPTHS)
     return sorted(last_attempt, key=lambda error: roles.index(error.meaning.role))
-
-
-def _can_explain(error: LogEvent, failed_at: str) -> bool:
-    """Return whether an error names a cause, and is recent enough to explain a later failure."""
-    names_cause = error.meaning.role == "failure" and error.meaning.kind != "stopped"
-    return names_cause and not is_long_before(_time(error.order), failed_at)
 
 
 class _Failure:
@@ -271,19 +243,33 @@ class _Failure:
 
     Attributes:
         errors: those of the attempt, with the cause first.
+        events: all of the channel's starts, ends and errors in that log.
+        log_end: the time of the log's latest entry.
+        status: as `StatusLookup` returns it.
+        worked_elsewhere: the latest normal end in any log of the same queue manager.
         failed, started, worked: the orders of the last error, start and normal end. Each is _NEVER
             if the log has none.
     """
 
-    def __init__(self, errors: Sequence[LogEvent], history: _History) -> None:
+    def __init__(
+        self,
+        errors: Sequence[LogEvent],
+        events: Sequence[LogEvent],
+        log_end: str,
+        status: str | None,
+        worked_elsewhere: str,
+    ) -> None:
         self.errors = errors
-        self.history = history
+        self.events = events
+        self.log_end = log_end
+        self.status = status
+        self.worked_elsewhere = worked_elsewhere
         self.cause = errors[0]
         self.failed = _latest(errors, *_DEPTHS)
         self.failed_at = _time(self.failed)
-        self.started = _latest(history.events, "start")
-        self.worked = _latest(history.events, "end")
-        self.abends = [event for event in history.events if event.meaning.role == "abend"]
+        self.started = _latest(events, "start")
+        self.worked = _latest(events, "end")
+        self.abends = [event for event in events if event.meaning.role == "abend"]
 
     @property
     def has_abended(self) -> bool:
@@ -297,7 +283,7 @@ class _Failure:
     @property
     def is_message_channel(self) -> bool:
         """Whether the channel is known to be a message channel. MQ logs the start of no other."""
-        return self.started != _NEVER or self.history.status is not None
+        return self.started != _NEVER or self.status is not None
 
     @property
     def is_client(self) -> bool:
@@ -308,7 +294,7 @@ class _Failure:
     @property
     def is_old(self) -> bool:
         """Whether the log continues for hours after the failure."""
-        return is_long_before(self.failed_at, self.history.log_end)
+        return is_long_before(self.failed_at, self.log_end)
 
     @property
     def has_started_since(self) -> bool:
@@ -326,7 +312,7 @@ class _Failure:
         # A start proves a recovery only after a stop, or if the log continues for long enough to
         # show that the attempt did not fail.
         was_stopped = self.cause.meaning.kind == "stopped"
-        has_lasted = _elapsed(_time(self.started), self.history.log_end) > _ATTEMPT
+        has_lasted = _elapsed(_time(self.started), self.log_end) > _ATTEMPT
         has_restarted = self.has_started_since and (was_stopped or has_lasted)
         return self.has_worked_since or (self.cause.log.is_timed and has_restarted)
 
@@ -352,7 +338,7 @@ class _Failure:
     def is_unreliable(self) -> bool:
         """Whether a message channel has failed often, and in separate outages of the last day."""
         is_frequent = self.is_message_channel and self.abend_count >= _REPEATS
-        is_recent = _elapsed(_time(self.previous_abend), self.history.log_end) <= _RECENT
+        is_recent = _elapsed(_time(self.previous_abend), self.log_end) <= _RECENT
         return is_frequent and is_recent and not self.is_failed_retry
 
 
@@ -387,7 +373,7 @@ def _cases_by_cause(failure: _Failure) -> list[_Case]:
     was_cut_off = cause.role == "dropped" and failure.has_abended
     # A stray connection, such as a port scanner's, fails before it names a channel.
     is_stray = not failure.is_named and (cause.kind == "invalid-data" or was_cut_off)
-    has_stayed_down = failure.started < failure.failed and failure.history.status != "RUNNING"
+    has_stayed_down = failure.started < failure.failed and failure.status != "RUNNING"
     return [
         _Case(is_unexplained, Impact.UNCLEAR),
         _Case(is_stray, Impact.NOISE, "The connection never named a channel."),
@@ -398,9 +384,7 @@ def _cases_by_cause(failure: _Failure) -> list[_Case]:
 def _cases_by_later_success(failure: _Failure) -> list[_Case]:
     has_run_since = max(failure.started, failure.worked) > failure.failed
     works_only_for_others = (
-        has_run_since
-        and not failure.is_old
-        and _only_others_worked(failure.errors, failure.history.events)
+        has_run_since and not failure.is_old and _only_others_worked(failure.errors, failure.events)
     )
     return [
         _Case(
@@ -419,11 +403,11 @@ def _cases_by_later_success(failure: _Failure) -> list[_Case]:
 
 
 def _cases_by_status(failure: _Failure) -> list[_Case]:
-    is_running = failure.history.status == "RUNNING"
+    is_running = failure.status == "RUNNING"
     shows_restart = failure.cause.log.is_timed and failure.has_started_since
     log_agrees = shows_restart or not failure.has_abended
     return [
-        _Case(failure.history.status == "RETRYING", Impact.HARM),
+        _Case(failure.status == "RETRYING", Impact.HARM),
         _Case(is_running and log_agrees, Impact.RECOVERED, "Its status is RUNNING."),
         _Case(is_running, Impact.UNCLEAR, "Its status is RUNNING, but the log shows no restart."),
     ]
@@ -459,7 +443,7 @@ def _cases_of_doubt(failure: _Failure) -> list[_Case]:
             "It did not end, so it may be running on another address in its CONNAME.",
         ),
         _Case(
-            failure.history.worked_elsewhere > failure.failed_at,
+            failure.worked_elsewhere > failure.failed_at,
             Impact.SUSPECTED,
             "Another log of a queue manager with this name shows it working later.",
         ),
@@ -507,7 +491,15 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
             if each.meaning is meaning and "host" in each.values
         }
     )
-    values = _with_codes_explained(_merged_values(errors, hosts))
+    # Merge the entries' fields. Those of the cause win.
+    values: dict[str, str] = {}
+    for error in reversed(errors):
+        values.update(error.values)
+    values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
+    values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
+    if meaning.role == "unknown" and "reason" not in cause.values:
+        values.pop("reason", None)  # It belongs to another message.
+    values = _with_codes_explained(values)
     channel = values.get("channel", "")
     return Finding(
         meaning.kind,
@@ -524,19 +516,6 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         depth=_DEPTHS.get(meaning.role, Depth.SYMPTOM),
         subjects=_error_subjects(cause, channel, hosts),
     )
-
-
-def _merged_values(errors: Sequence[LogEvent], hosts: Sequence[str]) -> dict[str, str]:
-    """Merge the fields of related log entries. Those of the first, which is the cause, win."""
-    cause = errors[0]
-    values: dict[str, str] = {}
-    for error in reversed(errors):
-        values.update(error.values)
-    values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
-    values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
-    if cause.meaning.role == "unknown" and "reason" not in cause.values:
-        values.pop("reason", None)  # It belongs to another message.
-    return values
 
 
 def _with_codes_explained(fields: dict[str, str]) -> dict[str, str]:

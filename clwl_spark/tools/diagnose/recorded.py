@@ -3,7 +3,7 @@
 Source: SEMANTICS P83.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
 from clwl_spark.checks.usage import History
@@ -44,41 +44,13 @@ def with_account(
     # Unrouted puts are no reason for doubt here, because a diagnosis follows them itself.
     kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
     account = read_account(Inquiry(context.during(evidence_period)), kinds, counts=False)
-    findings, doubts = _apply_doubts(diagnosis, account.doubts, last_day, history, estate)
 
-    if has_records(context.lake):
-        inquiry = Inquiry(context.during(last_day))
-        # The lake's records say nothing about the puts in the user's own files.
-        refuted = set() if estate.has_traffic else _refuted_by_records(inquiry, snapshot_id)
-        findings = [_unless_refuted(finding, refuted) for finding in findings]
-        failed_in_files = _failed_in_files(estate)
-        findings += [
-            finding
-            for finding in _recorded_endings(inquiry, history)
-            if (finding.qmgr, finding.object) not in failed_in_files
-        ]
-    return replace(diagnosis, findings=findings, doubts=doubts)
-
-
-def _apply_doubts(
-    diagnosis: Diagnosis,
-    doubts: Iterable[Doubt],
-    last_day: TimeSpan,
-    history: History,
-    estate: Estate,
-) -> tuple[list[Finding], list[Doubt]]:
-    """Return the findings as adjusted for the lake's doubts, and the doubts that remain to report.
-
-    An assumed bind option downgrades the findings of harm. A failure that only MQ recorded becomes
-    a finding, unless the user's files already show it. Any other doubt is returned if it overlaps
-    `last_day`, the last day of the lake's puts.
-    """
     findings = list(diagnosis.findings)
-    other_doubts = []
-    failed_in_files = _failed_in_files(estate)
+    doubts = []
+    failed_in_files = {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
     # The doubt about bind options is based on routed messages, so it says nothing about others.
     has_only_routed_puts = history.is_all_routed and not estate.has_traffic
-    for doubt in doubts:
+    for doubt in account.doubts:
         is_current = doubt.span.overlaps(last_day)
         if doubt.kind == DoubtKind.ASSUMED_BINDING:
             if has_only_routed_puts:
@@ -87,12 +59,19 @@ def _apply_doubts(
             if (doubt.qmgr, doubt.subject) not in failed_in_files:
                 findings.append(_as_finding(doubt, is_current=is_current))
         elif is_current:
-            other_doubts.append(doubt)
-    return findings, other_doubts
+            doubts.append(doubt)
 
-
-def _failed_in_files(estate: Estate) -> set[tuple[str, str]]:
-    return {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
+    if has_records(context.lake):
+        inquiry = Inquiry(context.during(last_day))
+        # The lake's records say nothing about the puts in the user's own files.
+        refuted = set() if estate.has_traffic else _refuted_by_records(inquiry, snapshot_id)
+        findings = [_unless_refuted(finding, refuted) for finding in findings]
+        findings += [
+            finding
+            for finding in _recorded_endings(inquiry, history)
+            if (finding.qmgr, finding.object) not in failed_in_files
+        ]
+    return replace(diagnosis, findings=findings, doubts=doubts)
 
 
 def _refuted_by_records(inquiry: Inquiry, snapshot_id: str) -> set[StoredCause]:

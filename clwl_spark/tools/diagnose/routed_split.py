@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import count
 from operator import itemgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 import pyarrow as pa
 from pyspark.sql import Column, DataFrame
@@ -213,7 +213,10 @@ class _SkewAnalysis:
         """
         ends = self.ends
         simulation = self.simulation
-        ends.recorded = _recorded_ends(simulation.traffic.records, simulation.put)
+        # Count the put's records by the last queue manager that MQ traced them to.
+        records = with_recorded_end(simulation.traffic.records).where(is_put(simulation.put))
+        counts = records.groupBy(RECORDED_END).count().collect()
+        ends.recorded = Counter({qmgr: messages for qmgr, messages in counts if qmgr})
         if self.stored:
             has_bound = self.stored.has_bound
         else:
@@ -224,8 +227,21 @@ class _SkewAnalysis:
             ends.routed = _arrivals(simulation.rows)
             if self.is_catching_up:
                 ends.doubt = "a host was catching up, so run clwl conform to compare the choices"
-        self.split = _compared_with_records(self.split, ends)
-        if self.split.verdict == ShareVerdict.DIFFERS:
+
+        hosts = {destination.qmgr for destination in self.split.destinations}
+        for gateway in ends.recorded.keys() - hosts:
+            ends.unplaced += ends.recorded.pop(gateway)  # Their trace stops there.
+        if not ends.recorded:
+            return
+        # This sets `ends.verdict`, and may set `ends.doubt`.
+        compare_splits([ends])
+        self.split = replace(
+            self.split,
+            recorded=as_shares(ends.recorded),
+            verdict=ends.verdict.value,
+            why=ends.doubt,
+        )
+        if ends.verdict == ShareVerdict.DIFFERS:
             self.findings.append(_recorded_split_finding(ends))
 
 
@@ -261,22 +277,6 @@ def is_at(row: Row, hop: Hop) -> bool:
     """Return whether a counted row is the put that a hop makes."""
     place = hop.place
     return bool(itemgetter(*_PLACE)(row) == (place.qmgr, place.object_name, place.object_qmgr))
-
-
-def _compared_with_records(split: PutSplit, ends: Split) -> PutSplit:
-    """Return the split with MQ's recorded shares, and a verdict on whether routing agrees.
-
-    `ends` has the put's counts by the host at the end of the path, and is changed in place. The
-    split is returned unchanged if MQ traced no message as far as a host.
-    """
-    for gateway in ends.recorded.keys() - {destination.qmgr for destination in split.destinations}:
-        ends.unplaced += ends.recorded.pop(gateway)  # Their trace stops there.
-    if not ends.recorded:
-        return split
-    # This sets `ends.verdict`, and may set `ends.doubt`.
-    compare_splits([ends])
-    recorded = as_shares(ends.recorded)
-    return replace(split, recorded=recorded, verdict=ends.verdict.value, why=ends.doubt)
 
 
 def _with_shared_channels(
@@ -323,12 +323,6 @@ def _latest_messages(messages: DataFrame, put: Put, senders: set[str]) -> pa.Tab
     rows = messages.where(F.trim(c.QMGR).isin(sorted(senders)) & (time <= (last or 0)))
     latest = rows.orderBy(F.desc(c.PUT_TIME), F.desc(c.PUT_SEQ), c.QMGR).limit(_MAX_MESSAGES)
     return to_arrow(latest.withColumn(IS_OWN, is_put(put)))
-
-
-def _recorded_ends(records: DataFrame, put: Put) -> Counter[str]:
-    """Count a put's records by the last queue manager that MQ traced them to."""
-    ends = with_recorded_end(records).where(is_put(put)).groupBy(RECORDED_END).count()
-    return Counter({qmgr: messages for qmgr, messages in ends.collect() if qmgr})
 
 
 def _route(paths: Paths, messages: pa.Table, options: RouteOptions) -> list[Row]:
@@ -387,21 +381,6 @@ def _sharers(hop: Hop, rows: Sequence[Row]) -> list[Row]:
     ]
 
 
-class _NewMember(NamedTuple):
-    """A queue manager that joins a new cluster.
-
-    Attributes:
-        receivers: its current CLUSRCVRs.
-        model: the definition on which its new CLUSRCVR is modelled.
-        channel: the name of its new CLUSRCVR.
-    """
-
-    qmgr: str
-    receivers: Sequence[Row]
-    model: Row
-    channel: str
-
-
 def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     """Yield the MQSC that gives a queue a cluster and channels of its own, if that is possible.
 
@@ -418,71 +397,51 @@ def _own_channel_commands(network: Network, hop: Hop) -> Iterator[str]:
     cluster = next(
         name for name in names if not network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [name])
     )
-    members = _new_members(network, cluster, routes, hop.place.qmgr)
+    # Each host, and then the sender, gets a new CLUSRCVR that is modelled on a current one.
+    receivers = {}
+    models = {}
+    channels = {}
+    for number, qmgr in enumerate(dict.fromkeys([*routes, hop.place.qmgr]), 1):
+        receivers[qmgr] = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+        # A host's model is the channel of its current route. The sender's is its first CLUSRCVR.
+        models[qmgr] = network.channel(qmgr, routes.get(qmgr, receivers[qmgr][0])[c.CHANNEL])
+        # The number keeps the names distinct when they are cut to the length that MQ allows.
+        channels[qmgr] = f"{cluster}.{number}.{qmgr}"[:_MAX_CHANNEL_NAME]
     # The first two hosts become the full repositories. Each member gets a CLUSSDR to one of them.
     repositories = [*routes][:2]
-    for qmgr, member in members.items():
+    for qmgr, channel in channels.items():
         partner = repositories[1] if qmgr == repositories[0] else repositories[0]
         lines = []
         if qmgr in repositories:
-            lines += _repository_commands(member.receivers, cluster)
-        lines.append(_define_receiver(member, cluster, priority))
-        lines.append(_define_sender(members[partner], cluster))
+            # It stays a full repository of the clusters that it holds already.
+            held = {row[c.CLUSTER] for row in receivers[qmgr] if row[c.QMTYPE] == "REPOS"}
+            lines += [
+                commands.define("NAMELIST", f"{cluster}.REPOS", NAMES=sorted({*held, cluster})),
+                commands.alter("QMGR", REPOS="", REPOSNL=f"{cluster}.REPOS"),
+            ]
+        lines += [
+            commands.define(
+                "CHANNEL",
+                channel,
+                CHLTYPE="CLUSRCVR",
+                LIKE=models[qmgr].get(c.CHANNEL),
+                CLUSTER=cluster,
+                CLUSNL="",  # LIKE would copy a namelist, which cannot be combined with CLUSTER.
+                CLWLPRTY=priority,
+            ),
+            commands.define(
+                "CHANNEL",
+                channels[partner],
+                CHLTYPE="CLUSSDR",
+                CLUSTER=cluster,
+                # A CLUSRCVR can leave its CONNAME blank, but a CLUSSDR cannot.
+                CONNAME=models[partner].get(c.CONNAME) or f"replace-with-address-of-{partner}",
+                SSLCIPH=models[partner].get(c.SSLCIPH) or None,
+            ),
+        ]
         if qmgr in routes:
             lines += _sharing_commands(network, qmgr, routes[qmgr][c.DEST_OBJECT], cluster)
         yield from (f"{line} ON '{qmgr}'" for line in lines)
-
-
-def _new_members(
-    network: Network, cluster: str, routes: Mapping[str, Row], sender: str
-) -> dict[str, _NewMember]:
-    """Plan a new CLUSRCVR for each host in `routes`, and then for the sender."""
-    members = {}
-    for number, qmgr in enumerate(dict.fromkeys([*routes, sender]), 1):
-        receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
-        # A host's model is the channel of its current route. The sender's is its first CLUSRCVR.
-        model = network.channel(qmgr, routes.get(qmgr, receivers[0])[c.CHANNEL])
-        # The number keeps the names distinct when they are cut to the length that MQ allows.
-        channel = f"{cluster}.{number}.{qmgr}"[:_MAX_CHANNEL_NAME]
-        members[qmgr] = _NewMember(qmgr, receivers, model, channel)
-    return members
-
-
-def _define_receiver(member: _NewMember, cluster: str, priority: int) -> str:
-    return commands.define(
-        "CHANNEL",
-        member.channel,
-        CHLTYPE="CLUSRCVR",
-        LIKE=member.model.get(c.CHANNEL),
-        CLUSTER=cluster,
-        CLUSNL="",  # LIKE would copy a namelist, which cannot be combined with CLUSTER.
-        CLWLPRTY=priority,
-    )
-
-
-def _define_sender(partner: _NewMember, cluster: str) -> str:
-    # A CLUSRCVR can leave its CONNAME blank, but a CLUSSDR cannot.
-    address = partner.model.get(c.CONNAME) or f"replace-with-address-of-{partner.qmgr}"
-    return commands.define(
-        "CHANNEL",
-        partner.channel,
-        CHLTYPE="CLUSSDR",
-        CLUSTER=cluster,
-        CONNAME=address,
-        SSLCIPH=partner.model.get(c.SSLCIPH) or None,
-    )
-
-
-def _repository_commands(receivers: Sequence[Row], cluster: str) -> list[str]:
-    """Return the MQSC that makes a queue manager a full repository of one more cluster.
-
-    `receivers` are its CLUSRCVRs, which show the clusters whose repository it is already.
-    """
-    held = {receiver[c.CLUSTER] for receiver in receivers if receiver[c.QMTYPE] == "REPOS"}
-    return [
-        commands.define("NAMELIST", f"{cluster}.REPOS", NAMES=sorted({*held, cluster})),
-        commands.alter("QMGR", REPOS="", REPOSNL=f"{cluster}.REPOS"),
-    ]
 
 
 def _sharing_commands(network: Network, qmgr: str, queue: str, cluster: str) -> list[str]:

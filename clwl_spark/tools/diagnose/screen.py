@@ -10,7 +10,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import Finding, Impact
 from clwl_spark.routing.paths.verdicts import percent
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import group_by, without_empty
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.diagnose.sources import PutDiagnosis, PutSplit
 from clwl_spark.tools.shared.host_shares_screen import share_parts
@@ -99,7 +99,15 @@ def _split_lines(
     if split.shares and any(row.change for row in split.shares.rows):
         yield from share_parts(split.shares, limit)
         yield Text()
-    yield from _relevance_note(split, causes)
+    # The causes that affect the put are listed first, so the line can say "only the first 2".
+    relevant = sum(cause.concerns(split.put) for cause in causes)
+    if not causes:
+        yield Text("No cause was found.")
+    elif not relevant:
+        yield Text("None of the causes below affects this put.")
+    elif relevant < len(causes):
+        first = "cause below affects" if relevant == 1 else f"{relevant:,} causes below affect"
+        yield Text(f"Only the first {first} this put.")
 
 
 def _destination_lines(split: PutSplit, limit: int) -> Iterator[Text]:
@@ -122,22 +130,6 @@ def _aligned(cells: Iterable[str]) -> str:
     return "".join(f"{cell:>11}" for cell in cells)
 
 
-def _relevance_note(split: PutSplit, causes: Sequence[Finding]) -> Iterator[Text]:
-    """Yield a line on how many of the listed causes affect the put that the user asked about.
-
-    The causes that affect it are listed first, so the line can say "only the first 2". Nothing is
-    yielded if all of them do.
-    """
-    relevant = sum(cause.concerns(split.put) for cause in causes)
-    if not causes:
-        yield Text("No cause was found.")
-    elif not relevant:
-        yield Text("None of the causes below affects this put.")
-    elif relevant < len(causes):
-        first = "cause below affects" if relevant == 1 else f"{relevant:,} causes below affect"
-        yield Text(f"Only the first {first} this put.")
-
-
 def cause_lines(
     causes: Sequence[Finding], limit: int, *, has_evidence: bool = True
 ) -> Iterator[Text]:
@@ -147,37 +139,24 @@ def cause_lines(
     """
     listed = causes[: limit or None]
     for number, cause in enumerate(listed, 1):
-        yield _cause_heading(number, cause)
+        notes = ["established" if cause.established else "likely", *cause.sizes]
+        # `is_estimate` means that no message has met the fault yet.
+        is_potential = cause.impact == Impact.HARM and cause.is_estimate
+        effect = "messages would not arrive" if is_potential else _LABELS[cause.impact]
+        title = (f"{number}. {cause.name}: {effect}", "bold")
+        yield Text.assemble("\n", title, f" ({', '.join(notes)})")
         yield Text(f"   {cause.summary}")
         if cause.applications:
             yield Text(f"   Applications: {join_names(cause.applications)}")
-        yield from _labelled_lines("Fix", [cause.fix])
-        yield from _labelled_lines("Check", [cause.confirm])
+        details: list[tuple[str, object]] = [("Fix", cause.fix), ("Check", cause.confirm)]
         if has_evidence:
-            yield from _labelled_lines("Seen", _first_observations(cause))
+            # Show at most one observation for each line of a file.
+            by_source = group_by(
+                cause.evidence, lambda seen: (seen.file, seen.line) if seen.line else seen
+            )
+            details += [("Seen", alike[0]) for alike in by_source.values()][:_MAX_EXAMPLES]
+        for label, text in details:
+            if text:
+                yield Text.assemble((f"   {label + ':':7}", "dim"), str(text))
     if len(causes) > len(listed):
         yield Text(f"\n{len(causes) - len(listed):,} more: use --json to list all causes.")
-
-
-def _cause_heading(number: int, cause: Finding) -> Text:
-    notes = ["established" if cause.established else "likely", *cause.sizes]
-    # `is_estimate` means that no message has met the fault yet.
-    is_potential = cause.impact == Impact.HARM and cause.is_estimate
-    label = "messages would not arrive" if is_potential else _LABELS[cause.impact]
-    title = (f"{number}. {cause.name}: {label}", "bold")
-    return Text.assemble("\n", title, f" ({', '.join(notes)})")
-
-
-def _labelled_lines(label: str, texts: Iterable[object]) -> Iterator[Text]:
-    for text in texts:
-        if text:
-            yield Text.assemble((f"   {label + ':':7}", "dim"), str(text))
-
-
-def _first_observations(cause: Finding) -> list[object]:
-    """Return some of a cause's evidence, with at most one observation for each line of a file."""
-    by_source: dict[object, object] = {}
-    for observation in cause.evidence:
-        source = (observation.file, observation.line) if observation.line else observation
-        by_source.setdefault(source, observation)
-    return list(by_source.values())[:_MAX_EXAMPLES]

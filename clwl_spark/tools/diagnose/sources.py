@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from clwl_spark.routing.paths.findings import Applications, Finding
@@ -97,17 +98,13 @@ class PutSplit:
         basis = " by the weights" if self.recorded else ""
         return f"{subject} are split {how}{basis}."
 
-    def _destination_json(self, destination: SplitDestination) -> dict[str, Any]:
-        """Return a destination with its other shares, each of which is None if it is not known."""
-        others = {"routed": self.routed, "recorded": self.recorded, "after_fix": self.after_fix}
-        document = destination._asdict()
-        for key, shares in others.items():
-            document[key] = shares.get(destination.qmgr, 0.0) if shares else None
-        return document
-
     def to_json(self) -> dict[str, Any]:
         """Return the put and each destination's share of its messages, for JSON output."""
-        destinations = [self._destination_json(destination) for destination in self.destinations]
+        others = {"routed": self.routed, "recorded": self.recorded, "after_fix": self.after_fix}
+        destinations = [destination._asdict() for destination in self.destinations]
+        for row, (key, shares) in product(destinations, others.items()):
+            # A share that is not known is None.
+            row[key] = shares.get(row["qmgr"], 0.0) if shares else None
         return {
             **self.put.to_json(),
             "text": self.text,

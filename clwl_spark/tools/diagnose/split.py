@@ -4,7 +4,7 @@ A finding with the impact DIVERTED is about a setting that moves messages, but l
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from itertools import chain, count
@@ -41,7 +41,7 @@ from clwl_spark.routing.paths.subscription_scopes import excluded_subscriptions
 from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.sources import PutSplit, SplitDestination
-from clwl_spark.tools.diagnose.stored_split import hop_weights
+from clwl_spark.tools.diagnose.stored_split import hop_weights, is_limited
 from clwl_spark.tools.explain.wording import elimination_reasons
 from clwl_spark.tools.shared.fixes import extract_commands, paths_after_commands
 
@@ -174,7 +174,23 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
         and (fix := tuple(extract_commands(paths.network, finding.fix)))
     }
     all_fixes = tuple(dict.fromkeys(chain.from_iterable(fixes.values())))
-    effect = _fix_simulator(paths, put)
+    before = paths.flow(put)
+    known_notes = binding_notes([before])
+
+    @cache
+    def effect(fix: tuple[str, ...]) -> str:
+        """Describe how MQSC commands improve the split; "" if they do not, or are invalid."""
+        try:
+            after = paths_after_commands(paths, fix).flow(put)
+        except ClwlError:
+            return ""
+        improvement = _improvement(before, after)
+        if not improvement:
+            return ""
+        # The split already has the notes that apply without the fix.
+        new_notes = other_than(binding_notes([after]), *known_notes)
+        return " ".join([f"{improvement}.", *new_notes])
+
     checked = [*findings]
     for index, fix in fixes.items():
         advice = findings[index].fix
@@ -189,31 +205,6 @@ def with_simulated_fixes(paths: Paths, put: Put, findings: Sequence[Finding]) ->
             )
         checked[index] = replace(findings[index], fix=text)
     return checked
-
-
-def _fix_simulator(paths: Paths, put: Put) -> Callable[[tuple[str, ...]], str]:
-    """Return a cached function that describes how MQSC commands improve a put's split.
-
-    Its result is "" if they do not, or are invalid.
-    """
-    before = paths.flow(put)
-    known_notes = binding_notes([before])
-
-    @cache
-    def effect(fix: tuple[str, ...]) -> str:
-        try:
-            fixed = paths_after_commands(paths, fix)
-            after = fixed.flow(put)
-        except ClwlError:
-            return ""
-        improvement = _improvement(before, after)
-        if not improvement:
-            return ""
-        # The split already has the notes that apply without the fix.
-        new_notes = other_than(binding_notes([after]), *known_notes)
-        return " ".join([f"{improvement}.", *new_notes])
-
-    return effect
 
 
 def _improvement(before: Flow, after: Flow) -> str:
@@ -244,10 +235,6 @@ def _deciding_hops(network: Network, flow: Flow) -> Iterator[tuple[Hop, PlannedP
         planned = PlannedPut(network.snapshot, hop.plan, hop.candidates, hop.routes)
         if not (planned.is_delivery or planned.is_publication or planned.reason):
             yield hop, planned
-
-
-def _routes_in_use(hop: Hop) -> list[Row]:
-    return [route for route in hop.routes if route[EXPECTED_SHARE]]
 
 
 def _diverted_finding(kind: str, row: Row, name: str, fact: str, effect: str, fix: str) -> Finding:
@@ -309,7 +296,7 @@ def _channel_status_findings(hop: Hop) -> Iterator[Finding]:
 
 def _uneven_channel_findings(network: Network, hop: Hop) -> Iterator[Finding]:
     """Yield findings for hosts whose CLWLWGHT or extra CLUSRCVRs unbalance a put's messages."""
-    routes = _routes_in_use(hop)
+    routes = [route for route in hop.routes if route[EXPECTED_SHARE]]
     by_host = group_by(routes, itemgetter(c.DEST_QMGR))
     totals = [sum(route[c.CLWLWGHT] for route in own) for own in by_host.values()]
     if len(set(totals)) <= 1:
@@ -366,8 +353,8 @@ def _clwlmruc_findings(network: Network, hop: Hop) -> Iterator[Finding]:
     qmgr = hop.place.qmgr
     row = network.snapshot.qmgr(qmgr)
     # CLWLMRUC either eliminates a candidate, or leaves a route without a share.
-    is_limited = any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in hop.candidates)
-    if is_limited or len(_routes_in_use(hop)) < len(hop.routes):
+    is_eliminated = any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in hop.candidates)
+    if is_eliminated or is_limited(hop):
         fact = f"{qmgr} has CLWLMRUC({row.get(c.CLWLMRUC)})"
         effect = "it keeps to the channels that it used most recently"
         fix = f"run {commands.alter('QMGR', CLWLMRUC=DEFAULT_MRUC)} on {qmgr}"

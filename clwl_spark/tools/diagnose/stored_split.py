@@ -159,23 +159,20 @@ def _alike_since(shares: HostShares, hop: Hop, defbinds: dict[int | None, str]) 
     other routes or another DEFBIND. `defbinds` has each stored plan's DEFBIND, by plan ID.
     """
     stretches = [stretch for stretch in shares.stretches() if _is_at(stretch[0], hop)]
+    hosts = {route[c.DEST_QMGR] for route in hop.routes}
+    weights = hop_weights(hop)
     since = None
     for stretch in sorted(stretches, key=lambda rows: rows[0].starts_at, reverse=True):
         has_same_defbind = defbinds.get(stretch[0].plan_id) == hop.plan[c.BIND_DEFAULT]
-        if not (has_same_defbind and _has_same_routes(stretch, hop)):
+        expected = {row.host: row.expected_share for row in stretch if row.expected_share}
+        # The view's expected shares ignore CLWLMRUC, so they differ if it leaves a route out.
+        has_same_routes = expected.keys() == hosts and (
+            is_limited(hop) or all(isclose(expected[host], weights[host]) for host in weights)
+        )
+        if not (has_same_defbind and has_same_routes):
             break
         since = stretch[0].starts_at
     return since
-
-
-def _has_same_routes(stretch: Sequence[HostShare], hop: Hop) -> bool:
-    """Return whether a past stretch had the hosts and expected shares that a hop has now."""
-    expected = {row.host: row.expected_share for row in stretch if row.expected_share}
-    if expected.keys() != {route[c.DEST_QMGR] for route in hop.routes}:
-        return False
-    weights = hop_weights(hop)
-    # The view's expected shares ignore CLWLMRUC, so they differ if it leaves a route out.
-    return is_limited(hop) or all(isclose(expected[host], share) for host, share in weights.items())
 
 
 def _catching_up_finding(hop: Hop, host: str, chosen: Counter[str]) -> Finding:

@@ -20,7 +20,7 @@ from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
 from clwl_spark.lakehouse.context import TRAFFIC_TABLES, Context
 from clwl_spark.lakehouse.counts.applications import applications_by_cause
-from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, complete_hops, sum_completed
+from clwl_spark.lakehouse.counts.dispositions import complete_hops, sum_completed
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.counts.recount import length_class
 from clwl_spark.lakehouse.events.start_commands import resolve_starts
@@ -144,7 +144,11 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
         puts = count_puts(lake, paths)
         return puts, History(other_times=puts)
 
-    stored_counts = _current_counts(lake, paths)
+    stored_counts = weighted_from_counts(lake, paths)
+    # If a snapshot was added after routing, one count can mix messages from before and after its
+    # start, and so cannot be assigned to either side.
+    if stored_counts and stale_causes(replace(lake, span=ALL_TIME)):
+        stored_counts = None
     is_own = is_under(lake, paths.network.snapshot_id)
     snapshot_ids = _with_earlier_patches(lake, paths.network.snapshot_id)
     # This selects the outcomes that were routed under these snapshots.
@@ -157,45 +161,27 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
 
     collect = by_class(paths.network.snapshot, paths.rule_set)
     parts = _count_parts(messages, collect)
-    history = History(parts["other times"], parts["routed"], defaultdict(list))
-    if parts["routed"]:
-        if stored_counts:
-            routed = read_counts(lake).under(*snapshot_ids)
-        else:
-            routed = Counts.of_detail(lake, is_routed)
-        history = replace(history, is_all_routed=not parts["not routed"])
-        history = _with_problems(history, routed, snapshot_ids, collect)
-    return sum(parts.values(), Counter()), history
+    puts = sum(parts.values(), Counter[Put]())
+    endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
+    history = History(parts["other times"], parts["routed"], endings)
+    if not parts["routed"]:
+        return puts, history
 
-
-def _current_counts(lake: Lake, paths: Paths) -> DataFrame | None:
-    """Return the messages as weighted rows from the stored counts; None if those cannot be used.
-
-    They also cannot be used if the lake's routing results are out of date.
-    """
-    counts = weighted_from_counts(lake, paths)
-    # If a snapshot was added after routing, one count can mix messages from before and after its
-    # start, and so cannot be assigned to either side.
-    if counts and stale_causes(replace(lake, span=ALL_TIME)):
-        return None
-    return counts
-
-
-def _with_problems(
-    history: History, routed: Counts, snapshot_ids: Sequence[str], collect: Collect
-) -> History:
-    """Return `history` with how the `routed` messages failed, and which applications put them.
-
-    `snapshot_ids` are the snapshots under which they were routed. `collect` brings grouped rows to
-    the driver.
-    """
+    if stored_counts:
+        routed = read_counts(lake).under(*snapshot_ids)
+    else:
+        routed = Counts.of_detail(lake, is_routed)
     completed = complete_hops(routed)
     # Paths that were not followed rule out no fault, so the messages are rated as if not routed.
     if completed.unfollowed_endings:
-        return History(history.other_times)
-    endings = _problems_by_ending(sum_completed(completed, collect))
+        return puts, History(parts["other times"])
+    for count in sum_completed(completed, collect).counts:
+        ending = count.ending
+        if count.messages and (ending.is_harm or ending.disposition == Disposition.NO_READER):
+            # A count without a first put is listed under the queue manager on which it ends.
+            endings[ending].append((count.put or Put(ending.qmgr, ""), count.messages))
     applications = applications_by_cause(routed, *snapshot_ids) if endings else Applications()
-    return replace(history, endings=endings, applications=applications)
+    return puts, replace(history, is_all_routed=not parts["not routed"], applications=applications)
 
 
 def _part(is_own: Column, is_routed: Column) -> Column:
@@ -214,18 +200,6 @@ def _messages_with_part(lake: Lake, is_own: Column, is_routed: Column) -> DataFr
     # So a message counts as routed if its put_seq is within the range of its sender's outcomes.
     is_in_range = F.col(c.PUT_SEQ).between(F.col("lowest"), F.col("highest"))
     return ranges.join(messages, c.QMGR, "right").withColumn(_PART, _part(is_own, is_in_range))
-
-
-def _problems_by_ending(sums: DispositionCounts) -> dict[Ending, list[tuple[Put, float]]]:
-    """Return the (put, messages) pairs of each ending that is harmful or has no reader."""
-    endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
-    for count in sums.counts:
-        ending = count.ending
-        if count.messages and (ending.is_harm or ending.disposition == Disposition.NO_READER):
-            # A count without a first put is listed under the queue manager on which it ends.
-            put = count.put or Put(ending.qmgr, "")
-            endings[ending].append((put, count.messages))
-    return endings
 
 
 def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
@@ -251,25 +225,21 @@ def tables_of_files(spark: SparkSession, files: Sequence["LoadFile"]) -> MemoryT
 
 def failed_puts(files: Sequence["LoadFile"]) -> Iterator[Failure]:
     """Yield the puts that MQ's traces and events record as failed."""
-    for file in files:
-        if OBSERVED_ROUTES.name in file.rows:
-            yield from _failures_in(file.rows[OBSERVED_ROUTES.name], file.name)
-
-
-def _failures_in(records: pa.Table, file_name: str) -> Iterator[Failure]:
-    reason = pc.field(c.REASON)
-    # _WARNINGS has 0 and the reason codes with which a put still succeeds.
-    failed = records.filter(reason.is_valid() & ~reason.isin(_WARNINGS))
+    has_failed = pc.field(c.REASON).is_valid() & ~pc.field(c.REASON).isin(_WARNINGS)
     keys = [c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE, c.REASON]
-    for row in failed.group_by(keys).aggregate([([], "count_all")]).to_pylist():
-        put = Put(
-            row[c.QMGR] or "",
-            row[c.OBJECT_NAME] or "",
-            row[c.OBJECT_QMGR] or "",
-            object_type=row[c.OBJECT_TYPE] or ObjectType.QUEUE.value,
-        )
-        evidence = Evidence(file_name, 0, f"puts to {put.target} with reason {row[c.REASON]}")
-        yield Failure(put, row[c.REASON], row["count_all"], evidence)
+    for file in files:
+        if OBSERVED_ROUTES.name not in file.rows:
+            continue
+        failed = file.rows[OBSERVED_ROUTES.name].filter(has_failed)
+        for row in failed.group_by(keys).aggregate([([], "count_all")]).to_pylist():
+            put = Put(
+                row[c.QMGR] or "",
+                row[c.OBJECT_NAME] or "",
+                row[c.OBJECT_QMGR] or "",
+                object_type=row[c.OBJECT_TYPE] or ObjectType.QUEUE.value,
+            )
+            evidence = Evidence(file.name, 0, f"puts to {put.target} with reason {row[c.REASON]}")
+            yield Failure(put, row[c.REASON], row["count_all"], evidence)
 
 
 def event_findings(files: Sequence["LoadFile"]) -> Iterator[Finding]:

@@ -74,19 +74,6 @@ def route_key(row: Mapping[str, Any]) -> RouteKey:
     return RouteKey(row[c.DEST_QMGR] or "", channel or "")
 
 
-class ChannelState(NamedTuple):
-    status: str
-    backlog: int
-
-
-class _BindUse(NamedTuple):
-    """The messages of one put that have one bind option."""
-
-    bind: str
-    longest: int | None
-    messages: int
-
-
 REQUEST_KEY_COLUMNS: Final = (c.QMGR, c.OBJECT_TYPE, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA)
 _request_of: Final = itemgetter(*REQUEST_KEY_COLUMNS)
 _IS_AFTER: Final = "is_after"
@@ -121,7 +108,6 @@ class RouteCount:
     asked: RequestKey
     dest_qmgr: str
     channel: str
-    reason: int
     bound: bool
     is_after: bool
     messages: int
@@ -167,38 +153,30 @@ def puts_by_bind_option(
 
     Each resulting put has the length of its longest message.
     """
-    bind_uses = _read_bind_uses(lake, {request.object_name for request in requests}, span)
-    by_default = [_BindUse(Bind.AS_Q_DEF.value, longest=0, messages=1)]
-    counts: dict[Put, float] = defaultdict(float)
-    for request, messages in requests.items():
-        uses = bind_uses.get((request.qmgr, request.object_name, request.object_qmgr), by_default)
-        total = sum(use.messages for use in uses)
-        for use in uses:
-            put = Put.of(Request("", *request), use.bind, use.longest or 0)
-            counts[put] += messages * use.messages / total
-    return dict(sorted(counts.items()))
-
-
-def _read_bind_uses(
-    lake: Lake, object_names: Collection[str], span: IncidentPeriod
-) -> dict[tuple[str, str, str], list[_BindUse]]:
-    """Count the messages of each bind option, by sender, object name and object queue manager."""
     bind = F.coalesce(c.BIND, F.lit(Bind.AS_Q_DEF.value))
     # With ON_GROUP, a message that is in no group is not bound.
     is_free = (bind == Bind.ON_GROUP.value) & F.col(c.GROUP_ID).isNull()
     rows = (
         lake.read_or_empty(MESSAGES.name)
         .where(F.unix_micros(c.PUT_TIME).between(span.start, span.last))
-        .where(F.col(c.OBJECT_NAME).isin(sorted(object_names)))
+        .where(F.col(c.OBJECT_NAME).isin(sorted({request.object_name for request in requests})))
         .where(bind.isin([option.value for option in Bind]))
         .withColumn(c.BIND, F.when(is_free, Bind.NOT_FIXED.value).otherwise(bind))
         .groupBy(c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND)
         .agg(F.max(c.MSG_LENGTH), F.count(F.lit(1)))
     )
-    uses = defaultdict(list)
-    for qmgr, name, object_qmgr, *cells in rows.collect():
-        uses[qmgr, name, object_qmgr or ""].append(_BindUse(*cells))
-    return uses
+    bind_uses = defaultdict(list)
+    for qmgr, name, object_qmgr, option, longest, used in rows.collect():
+        bind_uses[qmgr, name, object_qmgr or ""].append((option, longest or 0, used))
+
+    by_default = [(Bind.AS_Q_DEF.value, 0, 1)]
+    counts: dict[Put, float] = defaultdict(float)
+    for request, messages in requests.items():
+        uses = bind_uses.get((request.qmgr, request.object_name, request.object_qmgr), by_default)
+        total = sum(used for _, _, used in uses)
+        for option, longest, used in uses:
+            counts[Put.of(Request("", *request), option, longest)] += messages * used / total
+    return dict(sorted(counts.items()))
 
 
 def in_period(lake: Lake, requests: Collection[RequestKey], span: IncidentPeriod) -> Column:
@@ -226,7 +204,7 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
     rows = _object_outcomes(lake, puts).where((put_at >= span.start) & (put_at <= span.last))
     if puts.qmgr is not None:
         rows = rows.where(F.col(c.QMGR) == puts.qmgr)
-    keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.REASON, c.BOUND]
+    keys = [*REQUEST_KEY_COLUMNS, c.DEST_QMGR, c.CHANNEL, c.BOUND]
     # The plan is needed only to see whether a bound message stayed on an eliminated route. It is
     # null for the others, which keeps the groups few.
     plan = F.when(F.col(c.BOUND), F.col(c.PLAN_ID)).alias(c.PLAN_ID)
@@ -236,7 +214,6 @@ def count_by_route(lake: Lake, puts: PutFilter, span: IncidentPeriod) -> list[Ro
             RequestKey(*_request_of(row)),
             row[c.DEST_QMGR] or "",
             row[c.CHANNEL] or "",
-            row[c.REASON],
             bool(row[c.BOUND]),
             row[_IS_AFTER],
             row["count"],
@@ -284,9 +261,8 @@ def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
 
 
 def _is_put_to_object(puts: PutFilter) -> Column:
-    name = F.lit(puts.object_name)
     is_named = F.coalesce(F.col(c.DEST_OBJECT).isin(puts.object_name, *puts.aliases), F.lit(False))
-    is_named |= F.col(c.OBJECT_NAME) == name
+    is_named |= F.col(c.OBJECT_NAME) == puts.object_name
     if puts.object_type is None:
         return is_named
     return is_named & (F.col(c.OBJECT_TYPE) == puts.object_type)
@@ -294,8 +270,8 @@ def _is_put_to_object(puts: PutFilter) -> Column:
 
 def down_channels(
     lake: Lake, snapshot_id: str, senders: Iterable[tuple[str, str]]
-) -> dict[tuple[str, str], ChannelState]:
-    """Return the status and backlog of those (qmgr, channel) CLUSSDRs that are down or backed up.
+) -> dict[tuple[str, str], str]:
+    """Return the status of those (qmgr, channel) CLUSSDRs that are down or backed up.
 
     Several channels with one name have their best status and their total backlog (SEMANTICS P40).
     """
@@ -315,13 +291,13 @@ def down_channels(
             best = min(statuses, key=lambda status: (STATUS_TIERS[status], status))
             backlog = sum(channel[c.BACKLOG] or 0 for channel in channels)
             if STATUS_TIERS[best] != UP or backlog:
-                down[sender] = ChannelState(best, backlog)
+                down[sender] = best
     return down
 
 
 def waiting_by_channel(
     lake: Lake,
-    down: Mapping[tuple[str, str], ChannelState],
+    down: Mapping[tuple[str, str], str],
     puts: PutFilter,
     until: int,
 ) -> list[WaitingMessages]:
@@ -330,7 +306,7 @@ def waiting_by_channel(
     Source: SEMANTICS 8 ("Who waits").
     """
     # A channel is left out if nothing shows which of its messages are unsent.
-    events = [ChannelEvent(*sender, state.status, until) for sender, state in down.items()]
+    events = [ChannelEvent(*sender, status, until) for sender, status in down.items()]
     filters = zip(down, waiting_filters(lake, events), strict=True)
     waits = {sender: waiting for sender, waiting in filters if waiting.is_known}
     # A backlog is read from the lake's stored waits, or else inferred from the outcomes.
@@ -348,45 +324,35 @@ def waiting_by_channel(
 
 
 def _stored_backlogs(
-    lake: Lake, down: Mapping[tuple[str, str], ChannelState], puts: PutFilter, until: int
+    lake: Lake, down: Mapping[tuple[str, str], str], puts: PutFilter, until: int
 ) -> list[WaitingMessages]:
     """Count the messages that wait at `until` by channel, from the waits that the lake has stored.
 
     A channel is included if it is in `down`, or if some of its messages are for the incident's
     object (`puts`).
     """
+    # A stored path can have the name of a class, such as AMQ.*, so use each message's real names.
+    real_names = {name: F.col(f"real_{name}") for name in FIRST_NAMES}
+    rows = waiting_at(lake, until).withColumns(real_names)
+    counts = rows.groupBy(AT_QMGR, WAIT_CHANNEL, c.XMITQ).agg(
+        F.max_by(CHANNEL_STATE, c.PUT_TIME),
+        F.count(F.lit(1)),
+        F.count_if(_is_put_to_object(puts)),
+        F.count(c.CHANNEL),  # Only a route over a cluster channel has a CHANNEL.
+    )
     backlogs = []
-    for row in _count_stored_waits(lake, puts, until).collect():
-        qmgr, channel, xmitq, stored_status, messages, of_object, clustered = row
-        state = down.get((qmgr, channel))
-        if of_object or state:
-            status = state.status if state else stored_status or DEFAULT_STATUS
+    for qmgr, channel, xmitq, stored_status, messages, of_object, clustered in counts.collect():
+        if of_object or (qmgr, channel) in down:
+            status = down.get((qmgr, channel), stored_status or DEFAULT_STATUS)
             backlogs.append(
                 WaitingMessages(qmgr, channel, xmitq, status, messages, of_object, bool(clustered))
             )
     return backlogs
 
 
-def _count_stored_waits(lake: Lake, puts: PutFilter, until: int) -> DataFrame:
-    """Group the messages that wait at `until` by queue manager, channel and transmission queue.
-
-    Each group has the channel's latest status, and three counts: all its messages, those put to
-    the object, and those on a cluster route.
-    """
-    # A stored path can have the name of a class, such as AMQ.*, so use each message's real names.
-    real_names = {name: F.col(f"real_{name}") for name in FIRST_NAMES}
-    rows = waiting_at(lake, until).withColumns(real_names)
-    return rows.groupBy(AT_QMGR, WAIT_CHANNEL, c.XMITQ).agg(
-        F.max_by(CHANNEL_STATE, c.PUT_TIME),
-        F.count(F.lit(1)),
-        F.count_if(_is_put_to_object(puts)),
-        F.count(c.CHANNEL),  # Only a route over a cluster channel has a CHANNEL.
-    )
-
-
 def _inferred_backlogs(
     lake: Lake,
-    down: Mapping[tuple[str, str], ChannelState],
+    down: Mapping[tuple[str, str], str],
     waits: Mapping[tuple[str, str], WaitingFilter],
     puts: PutFilter,
     until: int,
@@ -405,7 +371,7 @@ def _inferred_backlogs(
         .agg(F.count(F.lit(1)).alias("all"), F.count_if(_is_put_to_object(puts)).alias("own"))
     )
     return [
-        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel].status, messages, of_object)
+        WaitingMessages(qmgr, channel, xmitq, down[qmgr, channel], messages, of_object)
         for qmgr, channel, xmitq, messages, of_object in rows.collect()
     ]
 

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from operator import attrgetter
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from clwl_spark.errors import ClwlError, InputError, UsageError
 from clwl_spark.lakehouse.choice_changes.listing import list_choice_changes
@@ -108,19 +108,6 @@ from clwl_spark.tools.shared.fixes import (
     paths_after_commands,
     worst_assessment,
 )
-
-
-def leads_to_object(paths: Paths, put: Put, name: str) -> bool:
-    """Return whether any hop of a put names or resolves to `name`, even past a stopped channel.
-
-    The put's hops must already be computed in `paths`.
-    """
-    flow_hops = paths.flow_hops
-    reached, _ = walk_hops(put, lambda place: flow_hops[place].hop.onward, MAX_HOPS)
-    return any(
-        name in (place.object_name, flow_hops[place].hop.plan[c.RESOLVED_OBJECT])
-        for place in reached
-    )
 
 
 def assess_incident(
@@ -320,30 +307,17 @@ def missing_candidate_reason(
     `plan` is how the put resolves in the snapshot without the route, and `other` in the one with
     it. `is_now` is True if `plan` is from the later one.
     """
-    if_gone, if_new = _missing_candidate_phrases(plan, other, qmgr)
-    return if_gone if is_now else if_new
-
-
-def _missing_candidate_phrases(
-    plan: Mapping[str, Any], other: Mapping[str, Any], qmgr: str
-) -> tuple[str, str]:
-    """Return two phrasings of why a put's `plan` lacks a route that its `other` plan has.
-
-    The first is for a route that has disappeared, as in "messages now stay on QM1". The second is
-    for a route that is new, as in "messages used to stay on QM1".
-    """
-    if plan[c.REASON] != 0:
-        return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
-    if plan[c.KIND] == PlanKind.LOCAL:
-        return f"messages now stay on {qmgr}", f"messages used to stay on {qmgr}"
-    if plan[c.KIND] == PlanKind.XMITQ:
-        xmitq = f"transmission queue {plan[c.XMITQ]}"
-        return f"messages now go directly to {xmitq}", f"messages used to go directly to {xmitq}"
-    resolved = (plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR])
-    if resolved != (other[c.RESOLVED_OBJECT], other[c.RESOLVED_QMGR]):
-        target = " at ".join(filter(None, resolved))
-        return f"the name now resolves to {target}", f"the name used to resolve to {target}"
-    return _NO_LONGER_VISIBLE, _NOT_YET_VISIBLE
+    when = "now" if is_now else "used to"
+    if plan[c.REASON] == 0:
+        if plan[c.KIND] == PlanKind.LOCAL:
+            return f"messages {when} stay on {qmgr}"
+        if plan[c.KIND] == PlanKind.XMITQ:
+            return f"messages {when} go directly to transmission queue {plan[c.XMITQ]}"
+        resolved = (plan[c.RESOLVED_OBJECT], plan[c.RESOLVED_QMGR])
+        if resolved != (other[c.RESOLVED_OBJECT], other[c.RESOLVED_QMGR]):
+            verb = "resolves" if is_now else "resolve"
+            return f"the name {when} {verb} to {' at '.join(filter(None, resolved))}"
+    return _NO_LONGER_VISIBLE if is_now else _NOT_YET_VISIBLE
 
 
 def recovery_steps(
@@ -360,21 +334,30 @@ def recovery_steps(
 
     `until` is the end of the incident, in microseconds.
     """
-    steps = [
-        *_restore_steps(puts),
-        *_reader_steps(puts),
-        *_reallocation_steps(waiting, until, lake_arguments=[option, root]),
-        *map(_reopen_step, bound[:_MAX_LISTED]),
-    ]
+    steps = _restore_steps(puts)
+    readers = (reader for put in puts for reader in put.readers)
+    unread = instances_text(ReaderState.NO_READER, readers)
+    if unread:
+        steps.append(
+            f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
+            "PUT(DISABLED)"
+        )
+
+    reallocatable = [backlog for backlog in waiting if backlog.is_down and backlog.is_cluster]
+    for backlog in reallocatable[:_MAX_LISTED]:
+        arguments = [option, root, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
+        arguments += ["--status", backlog.status, "--at", format_micros(until)]
+        command = shlex.join(["clwl", "reallocate", *arguments])
+        messages = counted(backlog.messages, "message")
+        steps.append(f"see where the {messages} for {backlog.channel} can go: {command}")
+
+    for binding in bound[:_MAX_LISTED]:
+        messages = counted(binding.messages, "message was", "messages were")
+        steps.append(
+            f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
+            f"{messages} bound to {binding.dest_qmgr} via {binding.channel}"
+        )
     return list(dict.fromkeys(steps))
-
-
-def _reopen_step(binding: BoundMessages) -> str:
-    messages = counted(binding.messages, "message was", "messages were")
-    return (
-        f"close and reopen {binding.object_name} in the applications on {binding.qmgr}: "
-        f"{messages} bound to {binding.dest_qmgr} via {binding.channel}"
-    )
 
 
 def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
@@ -387,36 +370,6 @@ def _restore_steps(puts: Sequence[IncidentPut]) -> list[str]:
     if not all(remedies):
         steps.append(_REVIEW_STEP)
     return steps
-
-
-def _reader_steps(puts: Sequence[IncidentPut]) -> Iterator[str]:
-    readers = (reader for put in puts for reader in put.readers)
-    unread = instances_text(ReaderState.NO_READER, readers)
-    if unread:
-        yield (
-            f"start a reader for {unread}, or divert new messages with a lower CLWLPRTY or with "
-            "PUT(DISABLED)"
-        )
-
-
-def _reallocation_steps(
-    waiting: Sequence[WaitingMessages], until: int, lake_arguments: Sequence[str]
-) -> Iterator[str]:
-    at = format_micros(until)
-    reallocatable = [backlog for backlog in waiting if backlog.is_down and backlog.is_cluster]
-    for backlog in reallocatable[:_MAX_LISTED]:
-        arguments = [*lake_arguments, "--qmgr", backlog.qmgr, "--channel", backlog.channel]
-        arguments += ["--status", backlog.status, "--at", at]
-        command = shlex.join(["clwl", "reallocate", *arguments])
-        messages = counted(backlog.messages, "message")
-        yield f"see where the {messages} for {backlog.channel} can go: {command}"
-
-
-class _Plans(NamedTuple):
-    """A put's plan before the incident, and at its end."""
-
-    before: PutPlan
-    after: PutPlan
 
 
 _MAX_FIXES: Final = 10
@@ -495,6 +448,13 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
         causes = [cause for cause in causes if not cause.kind.startswith("starved-by-")]
         recovery = other_than(recovery, _REVIEW_STEP)
     advice = [*(step for each in lasting for step in each.steps), *fixes, *recovery]
+    warnings = [*_reader_warnings(puts, paths.network.snapshot), *still_lost]
+    if history.skipped:
+        warnings.append(
+            f"the period has too many snapshots, so the changes of {history.skipped:,} are merged "
+            "into those of later ones. The shares cover them all. Specify a shorter period to see "
+            "each change"
+        )
     return Incident(
         object_name=question.puts.object_name,
         since=format_micros(span.since),
@@ -508,11 +468,7 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
         bound=bound,
         waiting=waiting,
         advice=list(dict.fromkeys(advice)),
-        warnings=[
-            *_reader_warnings(puts, paths.network.snapshot),
-            *still_lost,
-            *_skipped_warnings(history.skipped),
-        ],
+        warnings=warnings,
         assessment=assess_incident(paths.network, flows, routed, waiting),
         comparison=flows,
         dispositions=routed,
@@ -564,18 +520,14 @@ class _Investigation:
 
     def compare_first_hops(self) -> list[IncidentPut]:
         """Compare each put's routes from its own queue manager, and add who reads its queues."""
-        plans = {
-            request: _Plans(
-                _plan_request(self.paths_before, request), _plan_request(self.paths_after, request)
-            )
-            for request in self.by_request
-        }
-        plans_after = [pair.after for pair in plans.values()]
-        disabled_types = put_disabled_queue_types(self.topology, self.after, plans_after)
+        before = _plans_of(self.paths_before, self.by_request)
+        after = _plans_of(self.paths_after, self.by_request)
+        disabled_types = put_disabled_queue_types(self.topology, self.after, list(after.values()))
+
         puts = []
         for request, counts in self.by_request.items():
-            put = _compare_routes(request, plans[request], counts, disabled_types, self.rules)
-            now = plans[request].after
+            now = after[request]
+            put = _compare_routes(request, before[request], now, counts, disabled_types, self.rules)
             planned = PlannedPut(
                 self.paths_after.network.snapshot, now.plan, now.candidates, now.routes
             )
@@ -626,16 +578,6 @@ def _incident_period(
     if until <= question.since:
         raise UsageError("--until must be later than --since")
     return IncidentPeriod(question.since, until, includes_until=not ends_with_snapshot)
-
-
-def _skipped_warnings(skipped: int) -> list[str]:
-    if not skipped:
-        return []
-    warning = (
-        f"the period has too many snapshots, so the changes of {skipped:,} are merged into those "
-        "of later ones. The shares cover them all. Specify a shorter period to see each change"
-    )
-    return [warning]
 
 
 def _reader_warnings(puts: Sequence[IncidentPut], snapshot: Snapshot) -> list[str]:
@@ -708,39 +650,67 @@ def _without_unrelated_aliases(
     if not puts.aliases:
         return put_counts
     requests_by_put = {Put.of(Request("", *count.asked)): count.asked for count in put_counts}
-    # This computes the hops that `leads_to_object` reads.
+    # This computes the hops that `names_on_path` reads.
     old.explore(requests_by_put)
     new.explore(requests_by_put)
 
-    def meets(put: Put, names: Iterable[str]) -> bool:
-        """Return whether a put leads to one of these names, before or after the incident."""
-        return any(leads_to_object(paths, put, name) for paths in (old, new) for name in names)
+    def names_on_path(put: Put, paths: Paths) -> set[str]:
+        """Return the names that a put's hops open or resolve to, even past a stopped channel."""
+        flow_hops = paths.flow_hops
+        reached, _ = walk_hops(put, lambda place: flow_hops[place].hop.onward, MAX_HOPS)
+        return {
+            name
+            for place in reached
+            for name in (place.object_name, flow_hops[place].hop.plan[c.RESOLVED_OBJECT])
+        }
 
-    unrelated = {
-        request
-        for put, request in requests_by_put.items()
-        if meets(put, puts.aliases) and not meets(put, [puts.object_name])
-    }
+    unrelated = set()
+    for put, request in requests_by_put.items():
+        names = names_on_path(put, old) | names_on_path(put, new)
+        if names & puts.aliases and puts.object_name not in names:
+            unrelated.add(request)
     return [count for count in put_counts if count.asked not in unrelated]
 
 
-def _plan_request(paths: Paths, key: RequestKey) -> PutPlan:
-    request = Request(paths.network.snapshot_id, *key)
-    return paths.plans_of([request])[request]
+def _plans_of(paths: Paths, keys: Iterable[RequestKey]) -> dict[RequestKey, PutPlan]:
+    requests = {key: Request(paths.network.snapshot_id, *key) for key in keys}
+    plans = paths.plans_of(requests.values())
+    return {key: plans[request] for key, request in requests.items()}
 
 
-class _RoutesAtTime(NamedTuple):
-    """A put's routes before an incident, or at its end.
+class _RoutesAtTime:
+    """A put's routes before an incident, or at its end. `other` is its plan at the other time.
 
     Attributes:
-        shares: the long-run share of each route that the put can take.
-        verdicts: the rule that eliminates each of its other candidates, in words.
-        why_no_candidate: the reason for a route that is not even a candidate.
+        shares: the long-run share of each route that the put can take. Only cluster channels are
+            named.
     """
 
-    shares: Mapping[RouteKey, float]
-    verdicts: Mapping[RouteKey, str]
-    why_no_candidate: str
+    def __init__(
+        self, side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
+    ) -> None:
+        plan = side.plan
+        if plan[c.REASON] != 0:
+            # The blank route stands for the messages whose put fails.
+            self.shares = {RouteKey("", ""): 1.0}
+        elif plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
+            # Such a put has only one route, and involves no cluster channel.
+            to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
+            self.shares = {RouteKey(to, ""): 1.0} if to else {}
+        else:
+            self.shares = sum_by(
+                (route_key(route), float(route[EXPECTED_SHARE])) for route in side.routes
+            )
+
+        # Rule 15 (CLWLMRUC) is ignored, because it skips a route only temporarily. If several
+        # candidates have the same route, the last one's reason is used.
+        whys = elimination_reasons(side.candidates, qmgr, plan[c.VIA], rules.algorithm)
+        self._why_eliminated = {
+            route_key(candidate): verdict_text(candidate, why)
+            for candidate, why in zip(side.candidates, whys, strict=True)
+            if candidate[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
+        }
+        self._why_no_candidate = missing_candidate_reason(plan, other.plan, qmgr, is_now=is_now)
 
     def why_unused(self, route: RouteKey) -> str:
         """Return why the put cannot take a route at this time; "" if it can.
@@ -751,23 +721,13 @@ class _RoutesAtTime(NamedTuple):
             return ""
         # A route without a cluster channel, such as a local one, gets a reason only if a rule
         # eliminated it.
-        return self.verdicts.get(route, self.why_no_candidate if route.channel else "")
-
-
-def _routes_at_time(
-    side: PutPlan, other: PutPlan, qmgr: str, rules: RuleSet, *, is_now: bool
-) -> _RoutesAtTime:
-    """Return a put's route shares at one time, and the reasons why it has no other routes."""
-    return _RoutesAtTime(
-        _expected_shares(side, qmgr),
-        _elimination_texts(side, qmgr, rules),
-        missing_candidate_reason(side.plan, other.plan, qmgr, is_now=is_now),
-    )
+        return self._why_eliminated.get(route, self._why_no_candidate if route.channel else "")
 
 
 def _compare_routes(
     request: RequestKey,
-    plans: _Plans,
+    old: PutPlan,
+    new: PutPlan,
     put_counts: Sequence[RouteCount],
     types: Mapping[tuple[str, str], str],
     rules: RuleSet,
@@ -778,18 +738,20 @@ def _compare_routes(
     enables it.
     """
     qmgr = request.qmgr
-    before = _routes_at_time(plans.before, plans.after, qmgr, rules, is_now=False)
-    after = _routes_at_time(plans.after, plans.before, qmgr, rules, is_now=True)
-    messages_before, messages_after = _messages_by_route(put_counts)
-    eliminated = {
-        route_key(row): row for row in plans.after.candidates if row[c.ELIMINATED_BY] is not None
-    }
+    before = _RoutesAtTime(old, new, qmgr, rules, is_now=False)
+    after = _RoutesAtTime(new, old, qmgr, rules, is_now=True)
+    messages_before: Counter[RouteKey] = Counter()
+    messages_after: Counter[RouteKey] = Counter()
+    for count in put_counts:
+        messages = messages_after if count.is_after else messages_before
+        messages[RouteKey(count.dest_qmgr, count.channel)] += count.messages
+    eliminated = {route_key(row): row for row in new.candidates if row[c.ELIMINATED_BY] is not None}
 
     def remedy(route: RouteKey) -> str:
         candidate = eliminated.get(route)
         if route in after.shares or candidate is None:
             return ""
-        enable = enable_command(plans.after, candidate, types)
+        enable = enable_command(new, candidate, types)
         return advice_to_restore_route(candidate, route, qmgr, enable)
 
     ways = [
@@ -811,23 +773,11 @@ def _compare_routes(
         request.object_type,
         request.object_name,
         request.object_qmgr,
-        reason_before=plans.before.plan[c.REASON],
-        reason_after=plans.after.plan[c.REASON],
+        reason_before=old.plan[c.REASON],
+        reason_after=new.plan[c.REASON],
         ways=sorted(ways, key=_lost_routes_first),
         via=request.via,
     )
-
-
-def _messages_by_route(
-    put_counts: Sequence[RouteCount],
-) -> tuple[Counter[RouteKey], Counter[RouteKey]]:
-    """Count a put's messages by route: those before an incident, and those during it."""
-    before: Counter[RouteKey] = Counter()
-    during: Counter[RouteKey] = Counter()
-    for count in put_counts:
-        messages = during if count.is_after else before
-        messages[RouteKey(count.dest_qmgr, count.channel)] += count.messages
-    return before, during
 
 
 def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str]:
@@ -838,33 +788,6 @@ def _lost_routes_first(route: IncidentWay) -> tuple[bool, float, float, str, str
         route.dest_qmgr,
         route.channel,
     )
-
-
-def _expected_shares(side: PutPlan, qmgr: str) -> dict[RouteKey, float]:
-    """Return a put's long-run share by (dest_qmgr, channel). Only cluster channels are named."""
-    plan = side.plan
-    if plan[c.REASON] != 0:
-        # The blank route stands for the messages whose put fails.
-        return {RouteKey("", ""): 1.0}
-    # Such a put has only one route, and involves no cluster channel.
-    if plan[c.KIND] in (PlanKind.LOCAL, PlanKind.XMITQ):
-        to = qmgr if plan[c.KIND] == PlanKind.LOCAL else plan[c.RESOLVED_QMGR]
-        return {RouteKey(to, ""): 1.0} if to else {}
-    return sum_by((route_key(route), float(route[EXPECTED_SHARE])) for route in side.routes)
-
-
-def _elimination_texts(side: PutPlan, qmgr: str, rules: RuleSet) -> dict[RouteKey, str]:
-    """Return the reason why a put does not use each eliminated (dest_qmgr, channel).
-
-    Rule 15 (CLWLMRUC) is ignored, because it skips a route only temporarily. If several candidates
-    have the same route, the last one's reason is used.
-    """
-    whys = elimination_reasons(side.candidates, qmgr, side.plan[c.VIA], rules.algorithm)
-    return {
-        route_key(candidate): verdict_text(candidate, why)
-        for candidate, why in zip(side.candidates, whys, strict=True)
-        if candidate[c.ELIMINATED_BY] not in (None, RECENTLY_USED)
-    }
 
 
 def _bound_to_lost_routes(

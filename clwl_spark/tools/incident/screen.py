@@ -114,22 +114,12 @@ def _advice_lines(study: Incident, limit: int) -> list[RenderableType]:
 
 
 def _headline(study: Incident) -> str:
-    facts = _losses_and_waits(study)
-    conclusion = ", and ".join(facts) or _conclusion_without_losses(study)
-    return f"{study.object_name} since {study.since}: {_failure_clause(study)}{conclusion}"
-
-
-def _failure_clause(study: Incident) -> str:
-    """Name the reason codes with which puts fail at the end of the period; "" if none does."""
+    failures = ""
     reasons = {put.reason_after for put in study.puts} - {0}
-    if not reasons:
-        return ""
-    subject = "puts" if all(put.reason_after for put in study.puts) else "some puts"
-    return f"{subject} fail with {' or '.join(map(reason_text, sorted(reasons)))}; "
+    if reasons:
+        subject = "puts" if all(put.reason_after for put in study.puts) else "some puts"
+        failures = f"{subject} fail with {' or '.join(map(reason_text, sorted(reasons)))}; "
 
-
-def _losses_and_waits(study: Incident) -> list[str]:
-    """Return the headline's phrases on what an incident changed, and on the messages that wait."""
     lost = len(lost_ways(study.puts))
     facts = []
     if study.choice_changes:
@@ -139,7 +129,8 @@ def _losses_and_waits(study: Incident) -> list[str]:
     waits = sum(queue.of_object for queue in study.waiting if queue.is_down)
     if waits:
         facts.append(f"{counted(waits, 'message')} waiting for a channel that is down")
-    return facts
+    conclusion = ", and ".join(facts) or _conclusion_without_losses(study)
+    return f"{study.object_name} since {study.since}: {failures}{conclusion}"
 
 
 def _conclusion_without_losses(study: Incident) -> str:
@@ -256,22 +247,18 @@ def _routes_table(puts: Sequence[IncidentPut], *, with_counts: bool) -> Listing:
     if with_counts:
         numbers += ["messages before", "since"]
 
-    same_routes = zip(*(put.ways for put in puts), strict=True)
-    rows = [_route_row(of_each_put, with_counts=with_counts) for of_each_put in same_routes]
+    rows = []
+    for ways in zip(*(put.ways for put in puts), strict=True):
+        route = ways[0]
+        before = sum(way.messages_before for way in ways)
+        after = sum(way.messages_after for way in ways)
+        shares = (f"{route.expected_before:.1%}", f"{route.expected_after:.1%}")
+        figures = (*shares, f"{before:,}", f"{after:,}")[: len(numbers)]
+        why = _route_change_text(route)
+        rows.append((route.dest_qmgr or "(failed)", route.channel or "-", *figures, why))
     verb = plural(len(puts), "puts", "put")
     title = f"{join_names(put.qmgr for put in puts)} {verb} to {_describe_target(puts[0])}"
     return Listing(("to", "channel", *numbers, "why"), rows, numbers, title)
-
-
-def _route_row(of_each_put: Sequence[IncidentWay], *, with_counts: bool) -> tuple[str, ...]:
-    """Return the cells for a route that several puts have, with the sums of their messages."""
-    route = of_each_put[0]
-    figures = [f"{route.expected_before:.1%}", f"{route.expected_after:.1%}"]
-    if with_counts:
-        before = sum(way.messages_before for way in of_each_put)
-        after = sum(way.messages_after for way in of_each_put)
-        figures += [f"{before:,}", f"{after:,}"]
-    return route.dest_qmgr or "(failed)", route.channel or "-", *figures, _route_change_text(route)
 
 
 def _route_change_text(route: IncidentWay) -> str:

@@ -5,7 +5,7 @@ Source: SEMANTICS 4 to 6.
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
@@ -82,20 +82,15 @@ class SetAttributes:
             "CLWLMRUC": exceeds_clwlmruc(put),
             "CLWLWGHT": any(map(_differ_in_weight, _used_routes(put))),
         }
-        return self._deciding_by_rule(put) | {name for name, holds in own_tests.items() if holds}
-
-    def _deciding_by_rule(self, put: PutPlan) -> set[str]:
-        """Return the attributes that appear to have eliminated one of a put's candidates.
-
-        An attribute counts if a rule that uses it eliminated a candidate, and it is not the default
-        on at least one candidate.
-        """
         applied = {candidate[c.ELIMINATED_BY] for candidate in put.candidates}
         return {
             name
             for name, attribute in _ATTRIBUTES.items()
-            if applied.intersection(attribute.rules)
-            and any(self._is_set_on(name, candidate) for candidate in put.candidates)
+            if own_tests.get(name)
+            or (
+                applied.intersection(attribute.rules)
+                and any(self._is_set_on(name, candidate) for candidate in put.candidates)
+            )
         }
 
     def _local_queue_inherits_clwluseq(self, put: PutPlan) -> bool:
@@ -167,54 +162,34 @@ def exceeds_clwlmruc(put: PutPlan) -> bool:
     return any(sum(not route[c.IS_LOCAL] for route, _ in routes) > limit for routes in choices)
 
 
-class _NextHop(NamedTuple):
-    """What a put asks of the next queue manager: as it is, and if it were bound on open."""
-
-    put: Put
-    own: Request
-    bound: Request
-
-
 def decided_by_defbind(paths: Paths, hops: Collection[Hop]) -> set[Put]:
     """Return the puts that would be routed differently with MQ's default, DEFBIND(OPEN).
 
     They have several routes, or the next queue manager treats them differently if the transmission
     header names it, as a gateway's alias does.
     """
-    decided = set()
-    next_hops: list[_NextHop] = []
-    for hop in filter(_takes_other_defbind, hops):
-        plan = paths.plans[hop.place.request(paths.network.snapshot_id)]
-        has_several_routes = any(len(routes) > 1 for routes in _used_routes(plan))
-        if has_several_routes:
-            decided.add(hop.place)
-        else:
-            next_hops += _next_hops(paths, hop)
-    return decided | _differing_at_next_hop(paths, next_hops)
-
-
-def _takes_other_defbind(hop: Hop) -> bool:
-    """Return whether a put leaves its binding to the queue, whose DEFBIND is not the default."""
-    default = TOPOLOGY_DEFAULTS[_QUEUES][c.DEFBIND]
-    return hop.place.bind == Bind.AS_Q_DEF and hop.plan[c.BIND_DEFAULT] not in (None, default)
-
-
-def _next_hops(paths: Paths, hop: Hop) -> Iterator[_NextHop]:
-    """Yield, for each route of a hop, the put that the next queue manager makes, in two variants.
-
-    One variant is for the put as it is, and the other for the same put with bind-on-open. If the
-    two are routed differently, DEFBIND has an effect.
-    """
     snapshot_id = paths.network.snapshot_id
-    bound_put = replace(hop.place, bind=Bind.ON_OPEN.value)
-    bound_hop = build_hop(bound_put, hop.plan, hop.routes, paths.network)
-    for own, bound in zip(hop.branches, bound_hop.branches, strict=True):
-        if own.to and bound.to:
-            yield _NextHop(hop.place, own.to.request(snapshot_id), bound.to.request(snapshot_id))
+    default = TOPOLOGY_DEFAULTS[_QUEUES][c.DEFBIND]
+    decided = set()
+    # Each put, with what it asks of the next queue manager: as it is, and if it were bound on open.
+    next_hops: list[tuple[Put, Request, Request]] = []
+    for hop in hops:
+        put = hop.place
+        if put.bind != Bind.AS_Q_DEF or hop.plan[c.BIND_DEFAULT] in (None, default):
+            continue
+        if any(len(routes) > 1 for routes in _used_routes(paths.plans[put.request(snapshot_id)])):
+            decided.add(put)
+            continue
+        on_open = build_hop(
+            replace(put, bind=Bind.ON_OPEN.value), hop.plan, hop.routes, paths.network
+        )
+        next_hops += [
+            (put, own.to.request(snapshot_id), bound.to.request(snapshot_id))
+            for own, bound in zip(hop.branches, on_open.branches, strict=True)
+            if own.to and bound.to
+        ]
 
-
-def _differing_at_next_hop(paths: Paths, next_hops: list[_NextHop]) -> set[Put]:
-    plans = paths.plans_of([request for hop in next_hops for request in (hop.own, hop.bound)])
-    return {
-        hop.put for hop in next_hops if first_hops(plans[hop.own]) != first_hops(plans[hop.bound])
+    plans = paths.plans_of([request for _, own, bound in next_hops for request in (own, bound)])
+    return decided | {
+        put for put, own, bound in next_hops if first_hops(plans[own]) != first_hops(plans[bound])
     }

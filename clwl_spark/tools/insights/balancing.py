@@ -32,7 +32,8 @@ def balanced_differently(
     MQ 9 takes turns if all weights are 50, while MQ 7 always balances by the factor. They differ
     where puts share some of their channels but not all.
     """
-    if not _share_only_some_channels(streams):
+    channel_sets = {frozenset(route.key for route in stream.routes) for stream in streams}
+    if not any(one & other for one, other in combinations(channel_sets, 2)):
         return
     new = mixed_shares(streams, mruc, by_factor=False, choices=_SIMULATED_CHOICES)
     old = mixed_shares(streams, mruc, by_factor=True, choices=_SIMULATED_CHOICES)
@@ -45,12 +46,6 @@ def balanced_differently(
         tolerance = _EXACT_TOLERANCE if is_exact else max(_COUNTED_TOLERANCE, chance)
         if moved > tolerance:
             yield index, moved, is_exact
-
-
-def _share_only_some_channels(streams: Sequence[RequestStream]) -> bool:
-    """Return whether two puts have a channel in common, without having the same channels."""
-    channel_sets = {frozenset(route.key for route in stream.routes) for stream in streams}
-    return any(one & other for one, other in combinations(channel_sets, 2))
 
 
 def _moved_share(stream: RequestStream, old: Sequence[Fraction], new: Sequence[Fraction]) -> float:

@@ -122,26 +122,9 @@ def find_insights(
         views: the rows for `Insights.views`.
     """
     attributes = SetAttributes(paths.network.snapshot)
-    decisions, endings = _follow_in_batches(paths, traffic, attributes)
-    insights = Insights(
-        deciding=_deciding_rules(decisions),
-        idle=_attribute_effects(decisions, attributes),
-        illusions=_largest_first(_illusion_rows(decisions, standbys), MESSAGES),
-        views=views,
-        releases=_largest_first(_release_rows(decisions), "moved"),
-        balancing=_largest_first(_balancing_moves(decisions, paths), "moved"),
-        failing=_largest_first(_failing_rows(decisions), MESSAGES),
-    )
-    return insights, DispositionCounts(endings, is_expected=True)
-
-
-def _follow_in_batches(
-    paths: Paths, traffic: Mapping[Put, float], attributes: SetAttributes
-) -> tuple[_Decisions, list[EndingCount]]:
-    """Return the decision at each hop, and the endings. Only one batch of plans is in memory."""
     decisions: _Decisions = {}
     endings: list[EndingCount] = []
-    # Puts to the same name share their later hops.
+    # Only one batch of plans is in memory. Puts to the same name share their later hops.
     puts = sorted(traffic, key=lambda put: (put.object_name, put))
     for start in range(0, len(puts), _PUTS_AT_ONCE):
         batch = pick(traffic, puts[start : start + _PUTS_AT_ONCE])
@@ -150,19 +133,25 @@ def _follow_in_batches(
         with queries_released(paths.network.snapshot.spark), releasing():
             _add_puts(decisions, batch_paths, batch, attributes)
             endings += expected_dispositions(batch_paths, batch).counts
-    return decisions, endings
 
-
-def _release_rows(decisions: _Decisions) -> Iterator[Row]:
+    releases = []
+    failing = []
     for request, decision in decisions.items():
+        messages = decision.messages
         if decision.moved:
-            yield _row(request, decision.messages) | {"moved": decision.moved * decision.messages}
-
-
-def _failing_rows(decisions: _Decisions) -> Iterator[Row]:
-    for request, decision in decisions.items():
+            releases.append(_row(request, messages) | {"moved": decision.moved * messages})
         if decision.reason:
-            yield _row(request, decision.messages, (*PUT, c.VIA)) | {c.REASON: decision.reason}
+            failing.append(_row(request, messages, (*PUT, c.VIA)) | {c.REASON: decision.reason})
+    insights = Insights(
+        deciding=_deciding_rules(decisions),
+        idle=_attribute_effects(decisions, attributes),
+        illusions=_largest_first(_illusion_rows(decisions, standbys), MESSAGES),
+        views=views,
+        releases=_largest_first(releases, "moved"),
+        balancing=_largest_first(_balancing_moves(decisions, paths), "moved"),
+        failing=_largest_first(failing, MESSAGES),
+    )
+    return insights, DispositionCounts(endings, is_expected=True)
 
 
 def _illusion_rows(decisions: _Decisions, standbys: Standbys) -> Iterator[Row]:
@@ -186,8 +175,11 @@ def _add_puts(
     counts = _messages_by_hop(paths, traffic)
     # Earlier batches may already have a decision for some of the requests.
     requests = (put.request(snapshot_id) for put in counts)
-    new_requests = [request for request in requests if request not in decisions]
-    decisions.update(_decide(paths, new_requests, attributes))
+    plans = paths.plans_of([request for request in requests if request not in decisions])
+    for request, plan in plans.items():
+        decisions[request] = _decision(plan, paths.rule_set.algorithm, attributes)
+    for request, moved in _moved_by_other_release(paths, plans):
+        decisions[request].moved = moved
 
     for put in decided_by_defbind(paths, [paths.flow_hops[put].hop for put in counts]):
         decisions[put.request(snapshot_id)].attributes.add(DEFBIND)
@@ -209,16 +201,6 @@ def _messages_by_hop(paths: Paths, traffic: Mapping[Put, float]) -> dict[Put, fl
             if flow_hop.hop.place == put or not _is_delivery(flow_hop.hop):
                 counts[flow_hop.hop.place] += traffic[put] * visits
     return counts
-
-
-def _decide(paths: Paths, requests: Sequence[Request], attributes: SetAttributes) -> _Decisions:
-    """Plan some requests, and return their decisions, which have no messages yet."""
-    plans = paths.plans_of(requests)
-    algorithm = paths.rule_set.algorithm
-    decisions = {request: _decision(plan, algorithm, attributes) for request, plan in plans.items()}
-    for request, moved in _moved_by_other_release(paths, plans):
-        decisions[request].moved = moved
-    return decisions
 
 
 def _is_delivery(hop: Hop) -> bool:
@@ -365,7 +347,10 @@ def _attribute_effects(decisions: _Decisions, attributes: SetAttributes) -> list
 def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
     """Yield the puts of the busiest queue managers that MQ 7 and MQ 9 balance differently."""
     for qmgr, requests in _balanced_by_busiest_senders(decisions).items():
-        streams = [_as_stream(decisions[request]) for request in requests]
+        streams = [
+            RequestStream(decisions[request].routes, max(round(decisions[request].messages), 1))
+            for request in requests
+        ]
         limit = paths.network.snapshot.qmgr(qmgr).get(c.CLWLMRUC) or DEFAULT_MRUC
         for index, moved, is_exact in balanced_differently(streams, limit):
             request = requests[index]
@@ -382,10 +367,6 @@ def _balanced_by_busiest_senders(decisions: _Decisions) -> dict[str, list[Reques
             balanced[request.qmgr].append(request)
     busiest = sorted(totals, key=lambda qmgr: (-totals[qmgr], qmgr))[:BALANCING_SENDERS]
     return {qmgr: sorted(balanced[qmgr], key=lambda request: request.in_order) for qmgr in busiest}
-
-
-def _as_stream(decision: _Decision) -> RequestStream:
-    return RequestStream(decision.routes, max(round(decision.messages), 1))
 
 
 def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:

@@ -25,6 +25,9 @@ def render_insights(
     rules = [{**row, "rule": _rule_label(row["rule"])} for row in findings.deciding]
     # `findings.idle` has every attribute that is set. Those that decide no message have no effect.
     idle = [row for row in findings.idle if not row["messages_decided"]]
+    why_none_idle = "all attributes have MQ's defaults"
+    if findings.idle:
+        why_none_idle = "every attribute that is set affects routing"
     other = "MQ 9" if algorithm is Algorithm.V7 else "MQ 7"
     sections = (
         ("Traffic decided by each rule", rules, ("rule", MESSAGE_COUNT, "requests"), ""),
@@ -32,7 +35,7 @@ def render_insights(
             "Attributes that are set but have no effect",
             idle,
             ("attribute", "set_on"),
-            _no_idle_attributes_text(findings.idle),
+            f"none; {why_none_idle}",
         ),
         (
             "Queues that have several hosts but depend on one",
@@ -71,16 +74,6 @@ def render_failing_puts(findings: Insights, limit: int) -> list[RenderableType]:
     rows = [{**row, c.REASON: reason_text(row[c.REASON])} for row in findings.failing]
     names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.REASON, MESSAGE_COUNT)
     return _section("Messages that fail", rows, names, "", limit) if rows else []
-
-
-def _no_idle_attributes_text(attributes: Sequence[dict[str, Any]]) -> str:
-    """Return the placeholder text for an empty list of workload attributes that have no effect.
-
-    `attributes` are all those that are set.
-    """
-    if not attributes:
-        return "none; all attributes have MQ's defaults"
-    return "none; every attribute that is set affects routing"
 
 
 def _rule_label(number: int) -> str:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, command_declaration
 from clwl_spark.mq.passwords import MASK
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.changes.rows import changed_rows
 from clwl_spark.routing.paths.compare import FlowChange
@@ -72,7 +73,16 @@ def build_back_out(
     if edits:
         undone.update(_repeat_restarts(scripts, changed, added))
     limits = _add_limits(scripts, Network(before), changed, undone)
-    failures, notes = _failures_and_notes(scripts, limits, before)
+    # The limits of the change's commands are all failures to restore. Each script can add its own.
+    failures = list(limits)
+    notes = []
+    for qmgr, script in scripts.items():
+        if qmgr in before.qmgrs():
+            failures += [f"{qmgr}: {limit}" for limit in other_than(script.limits, *limits)]
+            notes += [f"{qmgr}: {note}" for note in script.notes]
+        else:
+            # A queue manager that the change adds has no earlier state to restore.
+            notes += [f"{qmgr}: {limit}" for limit in script.limits]
 
     attempt = _run_in_safe_order(effect, scripts, flows)
     midway = [
@@ -111,25 +121,6 @@ def _add_limits(
         if statement.qmgr in scripts:
             scripts[statement.qmgr].limits.extend(own_limits)
     return limits
-
-
-def _failures_and_notes(
-    scripts: Mapping[str, ChangeScript], limits: Sequence[str], before: Snapshot
-) -> tuple[list[str], list[str]]:
-    """Return two lists of sentences: what the back-out fails to restore, and harmless remarks.
-
-    `limits` come from the change's commands, and are all failures. Each script can add its own.
-    """
-    failures = list(limits)
-    notes = []
-    for qmgr, script in scripts.items():
-        if qmgr in before.qmgrs():
-            failures += [f"{qmgr}: {limit}" for limit in script.limits if limit not in limits]
-            notes += [f"{qmgr}: {note}" for note in script.notes]
-        else:
-            # A queue manager that the change adds has no earlier state to restore.
-            notes += [f"{qmgr}: {limit}" for limit in script.limits]
-    return failures, notes
 
 
 def _run_in_safe_order(

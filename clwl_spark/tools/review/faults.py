@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain, islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from clwl_spark.checks.bound_channels import bound_channel_finding, bound_hops
 from clwl_spark.checks.dead_ends import dead_letter_queue_findings
@@ -49,7 +49,7 @@ from clwl_spark.routing.paths.model import Fault, Obstacle, Put
 from clwl_spark.routing.paths.queues import queue_or_model
 from clwl_spark.routing.paths.references import lacks_members
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import Row
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.snapshot import is_in
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES
 from clwl_spark.tables import columns as c
@@ -76,20 +76,6 @@ _LINT_RULES: Final = {
 }
 """The lint rules whose failure can stop messages, with the objects and attributes that cause it."""
 _REROUTING: Final = POINTERS | {"CLCHNAME", "CLUSTER", "DEFCLXQ"}
-
-
-class _NewLengths(NamedTuple):
-    """The puts whose messages can be longer after a change, each with the new length.
-
-    Attributes:
-        intended: the sender and a destination now allow more.
-        accepted: the put's first transmission queues now allow more.
-        served: the transmission queues that lead to a queue that allows more than they did.
-    """
-
-    intended: dict[Put, int]
-    accepted: dict[Put, int]
-    served: set[tuple[str, str]]
 
 
 @dataclass(frozen=True)
@@ -137,7 +123,7 @@ class NewFaults:
                         Kind.SHIFTED,
                         Verdict.OK,
                         finding.summary.removesuffix("."),
-                        self.blame.causes(change, None),
+                        self.blame.causes(change),
                         about=(finding.qmgr, finding.object),
                         fix=finding.fix,
                         confirm=finding.confirm,
@@ -157,16 +143,13 @@ class NewFaults:
     def of_channels(self) -> Iterator[Concern]:
         """Yield the new obstacles on channels, except those that a compared flow shows."""
         qmgrs = {edit.qmgr for edit in self.edits if _can_affect_channels(edit)}
-        obstacles = new_obstacles(self.effect.after.network, qmgrs)
-        if not obstacles:
-            return
         shown = {
             _without_value(ending.fault)
             for change in self.flows
             if change.is_changed
             for ending in change.after.problems
         }
-        for obstacle in obstacles:
+        for obstacle in new_obstacles(self.effect.after.network, qmgrs):
             if _without_value(obstacle.fault) not in shown:
                 # If no edit is known to be behind it, make ever wider guesses.
                 edits = (
@@ -178,31 +161,24 @@ class NewFaults:
 
     def of_dead_letter_authority(self) -> Iterator[Concern]:
         """Yield each receiving channel whose user may use the old DEADQ, but not the new one."""
-        for edit in self.edits:
-            if edit.is_altered and "DEADQ" in edit.keywords:
-                for obstacle in self._new_dead_letter_denials(edit):
-                    yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, _as_finding(obstacle), [edit])
-
-    def _new_dead_letter_denials(self, edit: Edit) -> Iterator[Obstacle]:
-        """Yield the authority that each receiving channel lacks on a queue manager's new DEADQ.
-
-        `edit` changes DEADQ. A channel that could not use the old queue either is skipped, because
-        the change does not make it worse.
-        """
         before = self.effect.before.network
         after = self.effect.after.network
-        old_queue = edit.sides[0].get("DEADQ")
-        new_queue = edit.sides[-1].get("DEADQ")
-        if not (old_queue and new_queue):
-            return
-        for name, channel in sorted(after.definitions(edit.qmgr, "channel").items()):
-            if channel[c.SUBTYPE] not in (*RECEIVERS, "CLUSRCVR"):
+        for edit in self.edits:
+            if not (edit.is_altered and "DEADQ" in edit.keywords):
                 continue
-            entrance = Entrance(edit.qmgr, name)
-            old_denials = check_authority(before, entrance, (old_queue,)).obstacles
-            new_denials = check_authority(after, entrance, (new_queue,)).obstacles
-            if not old_denials:
-                yield from new_denials
+            old_queue = edit.sides[0].get("DEADQ")
+            new_queue = edit.sides[-1].get("DEADQ")
+            if not (old_queue and new_queue):
+                continue
+            for name, channel in sorted(after.definitions(edit.qmgr, "channel").items()):
+                if channel[c.SUBTYPE] not in (*RECEIVERS, "CLUSRCVR"):
+                    continue
+                entrance = Entrance(edit.qmgr, name)
+                # The change makes it no worse for a channel that could not use the old queue.
+                if check_authority(before, entrance, (old_queue,)).obstacles:
+                    continue
+                for obstacle in check_authority(after, entrance, (new_queue,)).obstacles:
+                    yield _concern(Kind.CHANNEL, Verdict.UNKNOWN, _as_finding(obstacle), [edit])
 
     def of_restarts(self, statements: Sequence[ScriptStatement]) -> Iterator[Concern]:
         """Yield the obstacles that a channel would meet when it starts after the script stops it.
@@ -230,11 +206,12 @@ class NewFaults:
 
     def of_design(self) -> Iterator[Concern]:
         """Yield the new failures of the lint rules about cluster membership and shared queues."""
-        suspects = {
-            rule: edits
-            for rule, (kinds, keywords) in _LINT_RULES.items()
-            if (edits := [edit for edit in self.edits if _sets(edit, kinds, keywords)])
-        }
+        suspects = without_empty(
+            {
+                rule: [edit for edit in self.edits if _sets(edit, kinds, keywords)]
+                for rule, (kinds, keywords) in _LINT_RULES.items()
+            }
+        )
         for finding in self._subtracted(lambda paths: _lint_failures(paths, suspects)):
             edits = _edits_named(finding, suspects[finding.kind])
             if edits and not self._may_be_outside(finding, edits[0]):
@@ -262,23 +239,15 @@ class NewFaults:
         if failure.kind == "clchname-without-channel":
             return any(lacks_members(after, cluster) for cluster in own_clusters)
         if failure.kind == "sender-to-nowhere":
-            return self._receiver_may_be_outside(failure.object, members)
+            before = self.effect.before.network.snapshot
+            if before.lookup(CLUSTER_CHANNELS, c.CHANNEL, [failure.object]):
+                return False  # Its receiver was in the files.
+            # Other members may already use this channel to a repository outside the files. If no
+            # member in the files is a full repository, the other end must be elsewhere.
+            is_used = bool(before.lookup(CLUSTER_SENDERS, c.CHANNEL, [failure.object]))
+            return is_used or not any(member[c.QMTYPE] == QmType.REPOS for member in members)
         is_partial = not (members and after.has_all_channels(edit.qmgr))
         return is_partial and failure.kind.endswith("outside-its-cluster")
-
-    def _receiver_may_be_outside(self, channel: str, members: Iterable[Row]) -> bool:
-        """Return whether a CLUSSDR that has no CLUSRCVR in the files may have one outside them.
-
-        `members` are the cluster's CLUSRCVR rows in the files. If none is on a full repository, the
-        channel's other end must be elsewhere.
-        """
-        before = self.effect.before.network.snapshot
-        if before.lookup(CLUSTER_CHANNELS, c.CHANNEL, [channel]):
-            return False  # Its receiver was in the files.
-        # Other members may already use this channel to a repository outside the files.
-        is_used = bool(before.lookup(CLUSTER_SENDERS, c.CHANNEL, [channel]))
-        has_repository = any(member[c.QMTYPE] == QmType.REPOS for member in members)
-        return is_used or not has_repository
 
     def of_gates(self, rejects: Sequence[Sequence[Reject]]) -> Iterator[Concern]:
         """Yield the failures for which `clwl validate` would quarantine the changed definitions.
@@ -336,15 +305,14 @@ class NewFaults:
             return
         # Puts that differ only in their message length count once, and the first of them is kept.
         changes = {replace(change.put, length=0): change for change in reversed(self.flows)}
-        lengths = self._new_lengths(changes)
-        unserved = self._unserved_puts(changes, lengths)
-        faults = list(length_findings(self.effect.after, lengths.intended))
+        intended, accepted, unserved = self._new_lengths(changes)
+        faults = list(length_findings(self.effect.after, intended))
         # An unserved put's transmission queue was raised, but no queue behind it was. It is not
         # known which queue was meant, so only one fault is reported.
         faults += islice(length_findings(self.effect.after, unserved), 1)
 
         # A fault is harm only if a put's ends and its transmission queues all allow more.
-        certain = set(map(put_names, lengths.accepted.keys() & lengths.intended))
+        certain = set(map(put_names, accepted.keys() & intended))
         by_names = {put_names(put): change for put, change in changes.items()}
         for fault in faults:
             is_certain = any(affected.names in certain for affected in fault.flows)
@@ -362,46 +330,41 @@ class NewFaults:
     def _maxmsgl_edits(self) -> dict[Stage, Edit]:
         return {Stage(*edit.key): edit for edit in self.edits if "MAXMSGL" in edit.keywords}
 
-    def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> _NewLengths:
-        """Compare the message lengths that each put allows before and after the change.
+    def _new_lengths(self, changes: Mapping[Put, FlowChange]) -> tuple[dict[Put, int], ...]:
+        """Return three sets of puts whose messages can now be longer, each with the new length.
 
-        Each limit is what the put's first transmission queues allow. `length` is what both they
-        and one of its destinations allow.
+        For the *intended* puts, the sender and a destination allow more. For the *accepted* ones,
+        the first transmission queues do. An *unserved* put is an accepted one whose higher MAXMSGL
+        no destination uses. A transmission queue is usually raised for only some of the queues
+        behind it. If none of them allows longer messages, one was probably forgotten.
         """
         before = self.effect.before.network
         after = self.effect.changed
-        lengths = _NewLengths({}, {}, set())
+        intended = {}
+        accepted = {}
+        served: set[tuple[str, str]] = set()
         for put, change in changes.items():
             old_limit = accepted_length(before, change.before)
             new_limit = accepted_length(after, change.after)
             length = intended_length(after, change.after)
             if length > (intended_length(before, change.before) or DEFAULT_LENGTH):
-                lengths.intended[put] = length
+                intended[put] = length
             # A destination can take longer messages than the transmission queues used to allow, so
             # it explains why their limit was raised.
             if length > old_limit:
-                lengths.served.update(_transmission_queues(change.after))
+                served.update(_transmission_queues(change.after))
             if new_limit > (old_limit or DEFAULT_LENGTH):
-                lengths.accepted[put] = new_limit
-        return lengths
-
-    def _unserved_puts(
-        self, changes: Mapping[Put, FlowChange], lengths: _NewLengths
-    ) -> dict[Put, int]:
-        """Return the puts whose transmission queue got a higher MAXMSGL that no destination uses.
-
-        Each put maps to that new limit. A transmission queue is usually raised for only some of the
-        queues behind it. If none of them allows longer messages, one was probably forgotten.
-        """
+                accepted[put] = new_limit
 
         def is_unserved(change: FlowChange) -> bool:
-            if change.is_new or lengths.served & _transmission_queues(change.after):
+            if change.is_new or served & _transmission_queues(change.after):
                 return False
-            path = stages(self.effect.changed, change.after)
             # A stage without a name is a queue manager, whose own MAXMSGL does not count here.
+            path = stages(after, change.after)
             return any(stage.name and stage in self._maxmsgl_edits for stage in path)
 
-        return {put: limit for put, limit in lengths.accepted.items() if is_unserved(changes[put])}
+        unserved = {put: limit for put, limit in accepted.items() if is_unserved(changes[put])}
+        return intended, accepted, unserved
 
     def of_lower_limits(self) -> Iterator[Concern]:
         """Yield each object that takes over a flow's messages, but allows fewer or shorter ones."""
@@ -413,8 +376,21 @@ class NewFaults:
                 for limit in self._new_lower_limits(change):
                     first_flows.setdefault(limit, change)
 
-        for (stage, setting), change in first_flows.items():
-            yield self._lower_limit_concern(stage, setting, change)
+        for ((qmgr, kind, name), setting), change in first_flows.items():
+            keyword, _, _ = setting.partition("(")
+            danger = attribute_declaration(kind, keyword).danger
+            finding = change_finding(
+                Kind.LIMIT,
+                Verdict.UNKNOWN,
+                f"messages from {change.put.qmgr} to {change.put.target} now depend on {setting} "
+                f"of {name or 'the queue manager'} on {qmgr}, which is lower than before: {danger}",
+                self.blame.causes(change),
+                about=(qmgr, name or qmgr),
+                value=setting,
+                fix="raise the limit to that of the earlier path",
+                confirm=f"{commands.display(kind.upper(), name or None, 'ALL')} on {qmgr}",
+            )
+            yield named(finding, Put(qmgr, name or qmgr))
 
     def _new_lower_limits(self, change: FlowChange) -> Iterator[tuple[Stage, str]]:
         """Yield each stage that is new on a flow's path, with each limit that is lower there."""
@@ -427,23 +403,6 @@ class NewFaults:
                 # A dynamic queue has the limits of its model queue, so the finding names that.
                 model = queue_or_model(after, stage.qmgr, stage.name).get(c.QUEUE)
                 yield stage._replace(name=model or stage.name), setting
-
-    def _lower_limit_concern(self, stage: Stage, setting: str, change: FlowChange) -> Concern:
-        qmgr, kind, name = stage
-        keyword, _, _ = setting.partition("(")
-        danger = attribute_declaration(kind, keyword).danger
-        finding = change_finding(
-            Kind.LIMIT,
-            Verdict.UNKNOWN,
-            f"messages from {change.put.qmgr} to {change.put.target} now depend on {setting} "
-            f"of {name or 'the queue manager'} on {qmgr}, which is lower than before: {danger}",
-            self.blame.causes(change),
-            about=(qmgr, name or qmgr),
-            value=setting,
-            fix="raise the limit to that of the earlier path",
-            confirm=f"{commands.display(kind.upper(), name or None, 'ALL')} on {qmgr}",
-        )
-        return named(finding, Put(qmgr, name or qmgr))
 
     def _lower_limits(self, stage: Stage, earlier: set[Stage]) -> Iterator[str]:
         """Yield an object's limits that are below all those of a flow's earlier path.

@@ -151,7 +151,9 @@ class FlowReview:
         if put.qmgr not in self.effect.changed.defined or not ending:
             return is_put_named
         if difference.kind == Kind.CHANNEL:
-            return _is_channel_named(acceptance, ending)
+            at_fault = Put(ending.owner, ending.object)
+            channel = Put(ending.owner, ending.channel)
+            return acceptance.covers(at_fault) or acceptance.covers(channel)
         if difference.kind == Kind.DIVERTED:
             return acceptance.covers(put, moved_to=ending.queue)
         lost = _lost_subscriptions(change, ending)
@@ -305,26 +307,22 @@ class FlowReview:
 
     def _takes_over_messages(self, change: FlowChange, ending: Ending, shifts: _Shifts) -> bool:
         """Return whether a destination gains messages, other than by a mere shift of shares."""
-        if not self._gains_share(ending, shifts):
+        shift = shifts.get((ending.qmgr, ending.queue), _NO_SHIFT)
+        # A shared queue is the same destination through any member of its group.
+        hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
+        gain = sum(shifts.get((host, ending.queue), _NO_SHIFT).gain for host in hosts)
+        if not (ending.has_arrived and shift.new > shift.old and gain >= SHARE_TOLERANCE):
             return False
-        if shifts[ending.qmgr, ending.queue].old:
+        if shift.old:
             # A queue that already got some messages is a diversion only if the change redirects the
             # put to it, and empties an old destination.
-            is_emptied = any(not shift.new for shift in shifts.values())
+            is_emptied = any(not other.new for other in shifts.values())
             may_be_replaced = is_emptied and not change.new_harm
             if not (may_be_replaced and self.blame.is_redirected(change.after, ending)):
                 return False
         # A streaming queue's copies only follow their messages, if those moved.
         is_copy = ending not in change.after.eventual
         return not is_copy or change.before.endings == change.after.endings
-
-    def _gains_share(self, ending: Ending, shifts: _Shifts) -> bool:
-        """Return whether more messages arrive on an ending's queue than before."""
-        shift = shifts.get((ending.qmgr, ending.queue), _NO_SHIFT)
-        # A shared queue is the same destination through any member of its group.
-        hosts = self.effect.changed.snapshot.hosts(ending.qmgr, ending.queue)
-        gain = sum(shifts.get((host, ending.queue), _NO_SHIFT).gain for host in hosts)
-        return ending.has_arrived and shift.new > shift.old and gain >= SHARE_TOLERANCE
 
     def _new_single_points(self, changes: Iterable[FlowChange]) -> Iterator[_Difference]:
         """Yield the puts whose paths have more single points of failure after the change."""
@@ -349,12 +347,6 @@ def _works_with_fewer_routes(change: FlowChange) -> bool:
     if change.before is change.after or change.before.problems or change.after.problems:
         return False
     return bool(_possible_routes(change.before) - _possible_routes(change.after))
-
-
-def _is_channel_named(acceptance: Acceptance, ending: Ending) -> bool:
-    """Return whether a name pattern covers an ending's channel, or the object at fault on it."""
-    at_fault = Put(ending.owner, ending.object)
-    return acceptance.covers(at_fault) or acceptance.covers(Put(ending.owner, ending.channel))
 
 
 def _split_unknowns(change: FlowChange) -> tuple[dict[Ending, float], dict[Ending, float]]:

@@ -4,7 +4,7 @@ An environment's name is blank if there is only one.
 """
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -29,7 +29,7 @@ from clwl_spark.routing.paths.changes.cluster_caches import with_current_views
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, open_network
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, without_empty
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.input_files import (
     find_definition_sources,
@@ -112,7 +112,14 @@ def review_inputs(
     any_sides = next(iter(sides.values()))
     before = any_sides[0]
     after = any_sides[-1]
-    criteria = replace(criteria, acceptance=_acceptance(inputs, accept, before, after))
+    of_scripts = [pattern for script in inputs.scripts for pattern in _read_accept_file(script)]
+    files = {_accept_file(Path(path)).resolve() for path in (inputs.before, inputs.after) if path}
+    is_same_file = len(files) == 1 and not inputs.base
+    # The lines that this change adds to the accept file can accept anything. The file's other lines
+    # are inherited, and accept only removed names and gates that already failed.
+    added = added_lines(before.accepted, after.accepted, is_same_file=is_same_file)
+    acceptance = Acceptance([*accept, *of_scripts, *added], after.accepted)
+    criteria = replace(criteria, acceptance=acceptance)
 
     if inputs.scripts:
         changes = _scripted_changes(sides, texts, inputs.observer)
@@ -127,19 +134,6 @@ def review_inputs(
             result, concerns=[*result.concerns, *concerns], notes=[*notes, *result.notes]
         )
     return criteria.acceptance.by_key(result)
-
-
-def _acceptance(
-    inputs: ReviewInputs, accept: Sequence[str], before: _Side, after: _Side
-) -> Acceptance:
-    """Collect the intended changes from --accept and from the .clwl-accept files."""
-    of_scripts = [pattern for script in inputs.scripts for pattern in _read_accept_file(script)]
-    files = {_accept_file(Path(path)).resolve() for path in (inputs.before, inputs.after) if path}
-    is_same_file = len(files) == 1 and not inputs.base
-    # The lines that this change adds to the accept file can accept anything. The file's other lines
-    # are inherited, and accept only removed names and gates that already failed.
-    added = added_lines(before.accepted, after.accepted, is_same_file=is_same_file)
-    return Acceptance([*accept, *of_scripts, *added], after.accepted)
 
 
 def review_text(
@@ -442,12 +436,17 @@ def _scripted_changes(
 
     A script that is not for one environment runs in all that have its queue manager.
     """
-    files_by_environment = _scripts_by_environment(scripts, sides.keys())
+    environment_of = _environment_by_script(scripts, set(sides) - {""})
+    if "" in sides and len({*environment_of.values()}) > 1:
+        raise InputError(
+            f"the scripts are for the environments {join_names(environment_of.values())}. "
+            "Review those of one"
+        )
     changes = {}
     errors = []
     unused = {*scripts}
     for name, (before,) in sides.items():
-        names = files_by_environment[name]
+        names = [file for file in scripts if not name or environment_of.get(file, name) == name]
         if not names:
             continue
         try:
@@ -463,22 +462,6 @@ def _scripted_changes(
     return changes
 
 
-def _scripts_by_environment(
-    scripts: Scripts, environments: Collection[str]
-) -> dict[str, list[str]]:
-    """Return the scripts that can run in each environment: its own, and those that are for none."""
-    environment_of = _environment_by_script(scripts, set(environments) - {""})
-    if "" in environments and len({*environment_of.values()}) > 1:
-        raise InputError(
-            f"the scripts are for the environments {join_names(environment_of.values())}. "
-            "Review those of one"
-        )
-    return {
-        name: [file for file in scripts if not name or environment_of.get(file, name) == name]
-        for name in environments
-    }
-
-
 def _environment_by_script(scripts: Scripts, known: set[str]) -> dict[str, str]:
     """Return the environment of each script that is for only one.
 
@@ -491,10 +474,8 @@ def _environment_by_script(scripts: Scripts, known: set[str]) -> dict[str, str]:
         matching = name_parts & known
         if matching:
             environment_of[file] = min(matching)
-    stated = {
-        file: entry.environment for file, entry in scripts.entries.items() if entry.environment
-    }
-    return environment_of | stated
+    stated = {file: entry.environment for file, entry in scripts.entries.items()}
+    return environment_of | without_empty(stated)
 
 
 def _scripted_change(

@@ -12,9 +12,8 @@ AT that it has a hop on that queue manager. The names that commands state are in
 it holds for every state between the start and the end. It can find too many commands for a put, but
 never too few.
 
-A *bitmask* is a set of commands, in which bit n stands for the command at index n. A command's
-*key* is the queue manager, kind and name of its object. `sides` are the networks before and after
-the script.
+A command's *key* is the queue manager, kind and name of its object. `sides` are the networks before
+and after the script.
 """
 
 import re
@@ -36,6 +35,7 @@ from clwl_spark.mq.attributes import (
     effective_value,
 )
 from clwl_spark.mq.read.records import AuthorityKey, Reject
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import CHLAUTH, Disposition, ObjectType, QmType, TargetType
 from clwl_spark.routing.paths.changes.effect import Effect, plan_together
 from clwl_spark.routing.paths.changes.scope import (
@@ -80,7 +80,7 @@ _PUTS_AT_ONCE: Final = 5_000
 
 
 Bits = int
-"""A set of commands: bit n stands for the command at index n."""
+"""A *bitmask*, which is a set of commands: bit n stands for the command at index n."""
 
 _CHANNEL: Final = MESSAGE_CHANNELS.name
 _TOPIC: Final = "topic"
@@ -869,7 +869,7 @@ class MidwayCheck:
             return None
 
         relevant = [at for at in order if at in moved or involved & (1 << at)]
-        return _SafeOrder(relevant, [at for at in order if at in moved])
+        return _SafeOrder(relevant, among(order, moved))
 
 
 @dataclass

@@ -35,12 +35,13 @@ from clwl_spark.mq.read.owners import PLACEHOLDER, Owner, OwnerEvidence, Owners,
 from clwl_spark.mq.read.records import FileState, Reject
 from clwl_spark.mq.read.texts import FileReading, expand_observer, parse_file
 from clwl_spark.mq.text.limits import DUMP_BYTES
+from clwl_spark.mq.text.lists import among
 from clwl_spark.routing.paths.changes.cluster_caches import tables_with_views, with_current_views
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.references import is_built_in
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, pick
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.group_changes import without_superseded_listings
@@ -394,7 +395,11 @@ def _environment_files(
             for reading in tree.readings
             if env_by_file.get(tree.relative(reading.source), "") == environment
         ]
-        return _infer_owners(tree, readings, other)
+        inherited = _owners_from_other_version(other, tree, readings) if other else {}
+        guessed = pick(tree.guessed, among((reading.source for reading in readings), tree.guessed))
+        sources = tree.sources
+        owners = Owners(readings, guessed).infer(sources.observer, sources.members, inherited)
+        return EnvironmentFiles(tree, owners.guess(other.owners if other else None))
 
     old = with_owners(trees[0], None)
     if len(trees) == 1:
@@ -403,20 +408,6 @@ def _environment_files(
     # If the earlier version left an owner in doubt, the later version may settle it.
     is_open = any(owner.is_guess for owner in old.owners.inferred.values()) or old.owners.nameless
     return [with_owners(trees[0], new) if is_open else old, new]
-
-
-def _infer_owners(
-    tree: FileTree, readings: list[FileReading], other: EnvironmentFiles | None
-) -> EnvironmentFiles:
-    """Infer the owners of one version's files, with the help of the `other` version."""
-    inherited = _owners_from_other_version(other, tree, readings) if other else {}
-    guessed = {
-        reading.source: tree.guessed[reading.source]
-        for reading in readings
-        if reading.source in tree.guessed
-    }
-    owners = Owners(readings, guessed).infer(tree.sources.observer, tree.sources.members, inherited)
-    return EnvironmentFiles(tree, owners.guess(other.owners if other else None))
 
 
 def _owners_from_other_version(
@@ -501,29 +492,21 @@ def _conflicting_scripts(
     part: EnvironmentFiles, env_by_file: Mapping[str, str]
 ) -> Iterator[tuple[FileReading, ...]]:
     """Yield pairs of scripts in different folders that define one object on one queue manager."""
-    for readings in _doubtful_scripts_by_qmgr(part).values():
-        for one, two in combinations(readings, 2):
-            may_be_variants = _may_be_variants(part, one.source, two.source, env_by_file)
-            if may_be_variants and defined_in(one).keys() & defined_in(two).keys():
-                yield one, two
-
-
-def _doubtful_scripts_by_qmgr(part: EnvironmentFiles) -> dict[str, list[FileReading]]:
-    """Group by queue manager the scripts that might belong to different environments.
-
-    A script is left out if it is for several queue managers, or if the project file or a guess has
-    already placed it.
-    """
     tree, owners = part
     by_qmgr: dict[str, list[FileReading]] = {}
     for reading in owners.readings:
         if not reading.script or len(reading.qmgrs) != 1:
             continue
+        # A script that the project file or a guess has already placed is not in doubt.
         entry = tree.entry(reading.source)
-        is_placed = entry.qmgrs or entry.environment or reading.source in tree.guessed
-        if not is_placed:
+        if not (entry.qmgrs or entry.environment or reading.source in tree.guessed):
             by_qmgr.setdefault(reading.qmgrs[0], []).append(reading)
-    return by_qmgr
+
+    for readings in by_qmgr.values():
+        for one, two in combinations(readings, 2):
+            may_be_variants = _may_be_variants(part, one.source, two.source, env_by_file)
+            if may_be_variants and defined_in(one).keys() & defined_in(two).keys():
+                yield one, two
 
 
 def _may_be_variants(
@@ -712,7 +695,14 @@ class Version:
         # The rows of the unchanged queue managers are copied, and only the other files are applied
         # to them.
         kept = self._unchanged_qmgrs(earlier) if earlier else set()
-        base = _rows_owned_by(earlier.tables, kept) if earlier and kept else None
+        old_tables = earlier.tables if earlier else {}
+        base = None
+        if kept:
+            names = pa.array(sorted(kept))
+            base = {
+                table: rows.filter(pc.is_in(row_owners(rows), names))
+                for table, rows in old_tables.items()
+            }
         rest = [
             replace(reading, states=tuple(each for each in reading.states if each.qmgr not in kept))
             for reading in self.readings
@@ -720,7 +710,7 @@ class Version:
         content = read_snapshot(rest, self.snapshot_id, base, merging=True)
         # If one member's files change an object of its queue-sharing group, drop the other members'
         # outdated rows of it.
-        self.tables = without_superseded_listings(earlier.tables if earlier else {}, content.tables)
+        self.tables = without_superseded_listings(old_tables, content.tables)
         self.rejects = [*content.rejects, *self.part.tree.unreadable]
 
     def _unchanged_qmgrs(self, earlier: "Version") -> set[str]:
@@ -827,12 +817,6 @@ def _without_file_names(states: Sequence[FileState]) -> list[object]:
         (replace(state, source="", rejects=[]), [reject.text for reject in state.rejects])
         for state in states
     ]
-
-
-def _rows_owned_by(tables: Tables, qmgrs: set[str]) -> Mapping[str, pa.Table]:
-    """Return the rows of each snapshot table that come from these queue managers' files."""
-    names = pa.array(sorted(qmgrs))
-    return {table: rows.filter(pc.is_in(row_owners(rows), names)) for table, rows in tables.items()}
 
 
 def with_views_of_files(before: Snapshot, after: Snapshot, versions: Sequence[Version]) -> Snapshot:

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.attributes import Risk, attribute_declaration
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.routing.paths.channels import Link
 from clwl_spark.routing.paths.compare import FlowChange
@@ -48,7 +49,7 @@ def reset_concerns(
         # CLUSTER and CLUSNL are alternatives, so a command that states one does not omit the other.
         if stated & {"CLUSTER", "CLUSNL"}:
             stated |= {"CLUSTER", "CLUSNL"}
-        omitted = [keyword for keyword in edit.keywords if keyword not in stated]
+        omitted = other_than(edit.keywords, *stated)
         if not omitted:
             continue
         moved = {} if edit.cause in reported else _moved_puts(edit, omitted, compared)

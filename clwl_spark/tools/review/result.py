@@ -8,7 +8,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.compare import FlowChange
 from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row, optional_json
+from clwl_spark.rows import Row, optional_json, without_nulls
 from clwl_spark.tools.shared.mqsc.findings import Kind
 
 _RESERVATIONS: Final = {
@@ -173,7 +173,7 @@ def _combine_findings(reviews: Mapping[str, Review]) -> list[Finding]:
 
 def _combine_back_outs(reviews: Mapping[str, Review]) -> BackOut:
     """Merge the undo scripts of several environments, naming each ENVIRONMENT-QMGR."""
-    parts = {name: review.back_out for name, review in reviews.items() if review.back_out}
+    parts = without_nulls({name: review.back_out for name, review in reviews.items()})
     return BackOut(
         {
             f"{name}-{qmgr}": text

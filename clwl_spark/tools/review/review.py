@@ -235,31 +235,27 @@ class _Reviewer:
         back_out = None
         if self._criteria.wants_back_out:
             back_out = build_back_out(self._effect, self._edits, self._change.statements, affected)
+
+        notes = list(self._change.notes)
+        if self._change.new_qmgrs:
+            notes.append(
+                f"Treated as new, with no applications yet: {join_names(self._change.new_qmgrs)}. "
+                "If such a queue manager already runs, commit its current definitions first."
+            )
+        if self._drained:
+            notes.append(_BOUND)
+        if assumption:
+            notes.append(assumption)
         return Review(
             concerns=_without_repeats(findings, self._edits),
             changes=list(dict.fromkeys(causes)),
             flows=flows,
             old_problems=len(old_faults),
             is_exhaustive=self._is_exhaustive,
-            notes=_notes(self._change, assumption, is_drained=bool(self._drained)),
+            notes=[*notes, _OUT_OF_SCOPE],
             back_out=back_out,
             allow_unknown=self._criteria.allow_unknown,
         )
-
-
-def _notes(change: ReviewedChange, assumption: str, *, is_drained: bool) -> list[str]:
-    """Return the notes of a review: what it assumed, and what it does not check."""
-    notes = list(change.notes)
-    if change.new_qmgrs:
-        notes.append(
-            f"Treated as new, with no applications yet: {join_names(change.new_qmgrs)}. If such a "
-            "queue manager already runs, commit its current definitions first."
-        )
-    if is_drained:
-        notes.append(_BOUND)
-    if assumption:
-        notes.append(assumption)
-    return [*notes, _OUT_OF_SCOPE]
 
 
 def _after_restart(now: NewFaults) -> NewFaults | None:

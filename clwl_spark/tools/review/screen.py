@@ -247,29 +247,20 @@ def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[s
         only_repeats_commands = concern.causes and not new
         if only_repeats_commands and concern.verdict == Verdict.OK:
             repeats.append(concern.summary)
+        elif concern.flows and concern.causes:
+            first, *others = _cause_lines(new or concern.causes)
+            # Drop the old value from a text such as "X has NEW instead of OLD".
+            change, _, _ = first.partition(" instead of ")
+            lines.append(f"{change}{and_more(len(others))} ({counted(len(concern.flows), 'flow')})")
+        elif concern.causes and concern.causes[0].file:
+            lines.append(f"{concern.causes[0].location}: {concern.summary}")
         else:
-            lines.append(_brief_line(concern, new or concern.causes))
+            lines.append(concern.summary)
 
     if repeats:
         more = f" (and {len(repeats) - 1:,} more)" if len(repeats) > 1 else ""
         lines.append(repeats[0] + more)
     return lines
-
-
-def _brief_line(concern: Finding, commands: Sequence[Cause]) -> str:
-    """Return one line for a review finding.
-
-    If the finding affects puts, the line names the first of `commands` and counts the affected
-    flows. Otherwise it is the finding's summary, after its file and line if they are known.
-    """
-    if concern.flows and commands:
-        first, *others = _cause_lines(commands)
-        # Drop the old value from a text such as "X has NEW instead of OLD".
-        change, _, _ = first.partition(" instead of ")
-        return f"{change}{and_more(len(others))} ({counted(len(concern.flows), 'flow')})"
-    if concern.causes and concern.causes[0].file:
-        return f"{concern.causes[0].location}: {concern.summary}"
-    return concern.summary
 
 
 def _detail_lines(concern: Finding, limit: int, printed: set[object]) -> Iterator[str]:
@@ -400,7 +391,12 @@ def _markdown_blocks(review: Review, limit: int, rows: int, links: SourceLinks) 
     if review.back_out:
         headline, *not_restored = back_out_lines(review.back_out, rows)
         yield f"**Back-out:** {_markdown_text(headline)}"
-    yield from _markdown_keys(_failing_keys(review), rows * _KEYS_PER_ROW)
+    keys = _failing_keys(review)
+    if keys:
+        most = rows * _KEYS_PER_ROW
+        more = " The other keys are in the output of `--json`." if len(keys) > most else ""
+        yield f"If this is intended, add these lines to `{ACCEPT_FILE}`.{more}"
+        yield "\n".join(["```text", *keys[:most], "```"])
     if problems and harmless:
         next_number = len(problems[:rows]) + 1
         blocks = _markdown_findings(harmless, next_number, limit, rows, links)
@@ -434,18 +430,6 @@ def _markdown_without_problems(
         yield _bullet_list(first_lines(changes, rows))
 
 
-def _markdown_keys(keys: Sequence[str], most: int) -> Iterator[str]:
-    """Yield Markdown that tells the reader how to accept a failed review's findings.
-
-    `keys` identify those findings, and at most `most` are listed. A review that passes has none.
-    """
-    if not keys:
-        return
-    more = " The other keys are in the output of `--json`." if len(keys) > most else ""
-    yield f"If this is intended, add these lines to `{ACCEPT_FILE}`.{more}"
-    yield "\n".join(["```text", *keys[:most], "```"])
-
-
 def _bullet_list(items: Iterable[str]) -> str:
     return "\n".join(f"- {item}" for item in items)
 
@@ -461,19 +445,14 @@ def _markdown_table(
     for number, finding in enumerate(findings[:rows], first):
         # A summary has the form "what happens: why". The reason goes in the details.
         headline, _, _ = finding.summary.partition(": ")
-        result = f"**{_result_word(finding)}**"
+        word = "note" if finding.verdict == Verdict.OK else finding.verdict
+        result = "**accepted**" if finding.accepted else f"**{word}**"
         cells = (str(number), result, _first_location(finding, links), _markdown_text(headline))
         lines.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     yield "\n".join(lines)
     rest = len(findings[rows:])
     if rest:
         yield f"There are {rest:,} more. Use `--limit` or `--json` to see them."
-
-
-def _result_word(finding: Finding) -> str:
-    if finding.accepted:
-        return "accepted"
-    return "note" if finding.verdict == Verdict.OK else finding.verdict
 
 
 def _first_location(finding: Finding, links: SourceLinks) -> str:

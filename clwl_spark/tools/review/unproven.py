@@ -50,6 +50,7 @@ from clwl_spark.routing.paths.references import (
     lists_all,
 )
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import without_nulls
 from clwl_spark.tables import (
     AUTHORITIES,
     CLUSTER_CHANNELS,
@@ -181,12 +182,11 @@ class UnprovenChanges:
         # If the review is limited to some flows, no other use of the object matters.
         is_followed = self.only_these_flows or self._is_followed(edit)
         if new and new.subtype == old.subtype:
-            risky = {
-                keyword: risk
+            risks = {
+                keyword: self._unproven_risk(edit, old, new, keyword, is_followed=is_followed)
                 for keyword in edit.keywords
-                if (risk := self._unproven_risk(edit, old, new, keyword, is_followed=is_followed))
             }
-            yield from _attribute_doubts(edit, risky, confirm)
+            yield from _attribute_doubts(edit, without_nulls(risks), confirm)
         elif not is_followed:
             what = f"deleting {old.subtype or edit.kind} {edit.name}"
             danger = _NO_REPOSITORY if old.subtype == "CLUSSDR" else _UNSEEN
@@ -301,16 +301,6 @@ class UnprovenChanges:
         if declaration.risk == Risk.HARMLESS or (is_modelled and is_followed):
             return None
 
-        # The declaration decides whether this particular change is safe, as when a limit is raised.
-        alteration = self._alteration(edit, old, new, keyword)
-        if alteration is None or declaration.is_safe(alteration):
-            return None
-        return declaration
-
-    def _alteration(
-        self, edit: Edit, old: ObjectState, new: ObjectState, keyword: str
-    ) -> Alteration | None:
-        """Return how an attribute changes; None if it may only be missing from one side's files."""
         before = partial(_effective_value, self._before, edit, old)
         after = partial(_effective_value, self._after, edit, new)
         was = before(keyword)
@@ -319,8 +309,10 @@ class UnprovenChanges:
         is_set_by_command = any(keyword in statement.keywords for statement in edit.statements)
         if UNSTATED in (was, now) and not is_set_by_command:
             return None
+        # The declaration decides whether this particular change is safe, as when a limit is raised.
         takes_messages = partial(self._takes_messages, edit.qmgr)
-        return Alteration(was, now, old.subtype, before, after, takes_messages)
+        alteration = Alteration(was, now, old.subtype, before, after, takes_messages)
+        return None if declaration.is_safe(alteration) else declaration
 
     def _takes_messages(self, qmgr: str, name: str) -> bool:
         """Return whether a queue can serve as a DEADQ or BOQNAME after the change.
@@ -371,17 +363,15 @@ class UnprovenChanges:
             return (qmgr, name) in self._objects_in_use and state.subtype != QueueType.QMODEL
         # A transmission queue without CLCHNAME is for the sender channels that name it.
         if state.get("USAGE") == Usage.XMITQ and not state.get("CLCHNAME"):
-            return (qmgr, name) in self._objects_in_use or self._are_senders_followed(qmgr, name)
+            if (qmgr, name) in self._objects_in_use:
+                return True
+            senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, name)
+            return self._before.has_all_channels(qmgr) and all(
+                self._is_channel_followed(qmgr, sender[c.CHANNEL]) for sender in senders
+            )
         # Only another member's flows show the effect of leaving a cluster.
         left = state.clusters - (edit.new or state).clusters
         return all(self._ingested_members(cluster) - {qmgr} for cluster in left)
-
-    def _are_senders_followed(self, qmgr: str, xmitq: str) -> bool:
-        """Return whether all channels that serve a transmission queue are known and followed."""
-        senders = self._before.rows(MESSAGE_CHANNELS, qmgr, c.XMITQ, xmitq)
-        return self._before.has_all_channels(qmgr) and all(
-            self._is_channel_followed(qmgr, sender[c.CHANNEL]) for sender in senders
-        )
 
     def _is_channel_followed(self, qmgr: str, name: str) -> bool:
         """Return whether a review's simulation can show the effect of changing a sender channel.
@@ -681,7 +671,13 @@ class UnprovenChanges:
             or ("REPLACE" in statement.parameters and self._may_exist(statement))
         ):
             return set()
-        differing = self._differing_keywords(statement, earlier)
+        old = earlier.parameters if earlier else {}
+        new = statement.parameters
+        # An ALTER in a script keeps the attributes that it does not state.
+        if self.is_scripted and statement.verb == "ALTER":
+            new = old | new
+        differing = {keyword for keyword in old | new if old.get(keyword) != new.get(keyword)}
+        differing -= _NO_ATTRIBUTES
         if not statement.is_stored:
             return differing
         # Of a stored object, a snapshot omits only the secrets.
@@ -689,18 +685,6 @@ class UnprovenChanges:
             return set()
         shown = set(edit.keywords if edit else ())
         return (differing & statement.secrets) - shown
-
-    def _differing_keywords(
-        self, statement: ScriptStatement, earlier: ScriptStatement | None
-    ) -> set[str]:
-        """Return the attributes whose values differ between a command and its `earlier` version."""
-        old = earlier.parameters if earlier else {}
-        new = statement.parameters
-        # An ALTER in a script keeps the attributes that it does not state.
-        if self.is_scripted and statement.verb == "ALTER":
-            new = old | new
-        differing = {keyword for keyword in old | new if old.get(keyword) != new.get(keyword)}
-        return differing - _NO_ATTRIBUTES
 
     def _may_exist(self, statement: ScriptStatement) -> bool:
         """Return whether the object of an MQSC command may have existed before the change.

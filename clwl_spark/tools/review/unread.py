@@ -411,7 +411,14 @@ def _overridden_changes(
         tree = new if now else old
         name = str(tree.root / file)
         changed = _FileVersions(file, was, now)
-        for other, runs_later in _other_files(file, qmgr, before, after):
+        # Compare it with the queue manager's other files that both versions have.
+        runs_later = False
+        for key, other_now in after.items():
+            other_file, other_qmgr = key
+            runs_later |= key == (file, qmgr)
+            if other_file == file or other_qmgr != qmgr or key not in before:
+                continue
+            other = _FileVersions(other_file, before[key], other_now)
             hidden = _hidden_objects(changed, other, unsure, runs_later=runs_later)
             if hidden:
                 text = (
@@ -420,18 +427,6 @@ def _overridden_changes(
                     "otherwise"
                 )
                 yield _HiddenChange(text, name, file)
-
-
-def _other_files(
-    file: str, qmgr: str, before: _Definitions, after: _Definitions
-) -> Iterator[tuple[_FileVersions, bool]]:
-    """Yield a queue manager's other files that both versions have, and whether each runs later."""
-    runs_later = False
-    for (other, other_qmgr), now in after.items():
-        if (other, other_qmgr) == (file, qmgr):
-            runs_later = True
-        elif other_qmgr == qmgr and (other, qmgr) in before:
-            yield _FileVersions(other, before[other, qmgr], now), runs_later
 
 
 def _hidden_objects(

@@ -28,20 +28,11 @@ _COPY_NUMBER: Final = "place"
 def routable_messages(lake: TableSource, snapshot_id: str) -> DataFrame:
     """Return the lake's valid, non-duplicate messages, all assigned to one snapshot for routing."""
     messages = valid_messages(lake.read(MESSAGES.name), [SnapshotRef(snapshot_id, EVER)])
-    return _without_duplicates(lake, messages)
-
-
-def rejected_duplicates(lake: TableSource) -> DataFrame:
-    """Return the rows of `rejected_messages` that routing rejected as duplicates."""
-    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
-    return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
-
-
-def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
-    """Keep only the earliest copy of each message that `rejected_messages` lists as a duplicate."""
     duplicates = rejected_duplicates(lake)
     if duplicates.isEmpty():
         return messages
+
+    # Keep only the earliest copy of each message that `rejected_messages` lists as a duplicate.
     message_id = F.coalesce(c.MESSAGE_ID, F.lit(b""))
     with_ids = messages.withColumn(c.MESSAGE_ID, message_id)
     keys = duplicates.withColumn(c.MESSAGE_ID, message_id).select(*KEY)
@@ -51,6 +42,12 @@ def _without_duplicates(lake: TableSource, messages: DataFrame) -> DataFrame:
     copies = with_ids.join(keys, list(KEY), "left_semi").withColumn(_COPY_NUMBER, copy_number)
     first = copies.where(F.col(_COPY_NUMBER) == 1).drop(_COPY_NUMBER)
     return with_ids.join(keys, list(KEY), "left_anti").unionByName(first)
+
+
+def rejected_duplicates(lake: TableSource) -> DataFrame:
+    """Return the rows of `rejected_messages` that routing rejected as duplicates."""
+    rejected = lake.read_or_empty(REJECTED_MESSAGES.name)
+    return rejected.where(F.col(c.ERROR) == RejectError.DUPLICATE.value)
 
 
 SHARE: Final = "share"

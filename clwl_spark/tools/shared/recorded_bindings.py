@@ -81,7 +81,11 @@ def without_outdated_records(
     period = _period_of(F.col(c.PUT_TIME), periods)
     is_queue = ~F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
     kinds = rows.where(has_record & is_queue).select(_KIND, period, c.RECORDED_ROUTE, f"{_PUT}.*")
-    outdated = list(_find_outdated(to_arrow(kinds.distinct()).to_pylist(), periods))
+    by_period = group_by(to_arrow(kinds.distinct()).to_pylist(), itemgetter(_PERIOD))
+    outdated: list[_Outdated] = []
+    for position, (_, open_paths) in enumerate(periods):
+        if position in by_period and open_paths:
+            outdated += _outdated_in_period(by_period[position], *open_paths())
     if not outdated:
         return messages
 
@@ -125,14 +129,6 @@ def _period_of(time: Column, periods: Sequence[Period]) -> Column:
     for earlier, period in enumerate(periods[1:]):
         position = position.when(F.unix_micros(time) < period.start, earlier)
     return position.otherwise(len(periods) - 1).alias(_PERIOD)
-
-
-def _find_outdated(kinds: Sequence[Row], periods: Sequence[Period]) -> Iterator[_Outdated]:
-    """Yield each kind whose recorded choice is less likely in the replay than it really was."""
-    by_period = group_by(kinds, itemgetter(_PERIOD))
-    for position, period in enumerate(periods):
-        if position in by_period and period.paths:
-            yield from _outdated_in_period(by_period[position], *period.paths())
 
 
 def _outdated_in_period(kinds: Sequence[Row], real: Paths, replayed: Paths) -> Iterator[_Outdated]:

@@ -14,12 +14,11 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount, stored_ending
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import (
-    STATUS_TIERS,
-    TIER_OF_WAITING,
     ChannelType,
     ObjectType,
 )
@@ -144,12 +143,11 @@ def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:
 
 def _as_routes(hops: pa.Table, snapshot: Snapshot) -> pa.Table:
     """Convert the router's hop counts to `ROUTES` rows, marking routes whose channel is down."""
-    down = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
     waiting = set(
         snapshot.distinct(
             CHANNEL_STATUS.name,
             (c.QMGR, c.REMOTE_QMGR, c.CHANNEL),
-            lambda col: (col(c.CHLTYPE) == ChannelType.CLUSSDR.value) & is_in(col(c.STATUS), down),
+            lambda col: (col(c.CHLTYPE) == ChannelType.CLUSSDR.value) & is_in(col(c.STATUS), DOWN),
         )
     )
     is_topic = pc.equal(hops[c.OBJECT_TYPE], ObjectType.TOPIC.value)

@@ -5,14 +5,14 @@ several.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, PlanKind
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, sum_by
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT, SHARE, as_routes
@@ -56,10 +56,23 @@ def compute_balance(
     to_plan = [put.request(snapshot_id) for put in puts]
     plans = plan_requests(to_plan, topology, rules)
     puts_with_plans = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
-    choosing = [(put, plan) for put, plan in puts_with_plans if _makes_one_choice(plan)]
+    choosing = [
+        (put, plan)
+        for put, plan in puts_with_plans
+        if plan.plan["choices"] == 1 and any(not row[c.IS_LOCAL] for row in plan.routes)
+    ]
     shares, is_exact = _simulate_mix(choosing, by_factor=rules.semantics.by_factor)
     requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in puts_with_plans]
-    qmgrs, channels = _destination_shares(requests, _messages_without_choice(puts_with_plans))
+    # These messages bypass balancing: they are local, or sent to a named XMITQ.
+    without_choice = sum_by(
+        (
+            put.qmgr if plan.plan[c.KIND] == PlanKind.LOCAL else plan.plan[c.RESOLVED_QMGR],
+            put.messages,
+        )
+        for put, plan in puts_with_plans
+        if plan.plan[c.REASON] == 0 and not plan.routes
+    )
+    qmgrs, channels = _destination_shares(requests, without_choice)
     return Balance(requests, qmgrs, channels, is_exact)
 
 
@@ -86,10 +99,6 @@ def _simulate_mix(
     return by_plan, mixed.is_exact
 
 
-def _makes_one_choice(plan: PutPlan) -> bool:
-    return any(not row[c.IS_LOCAL] for row in plan.routes) and plan.plan["choices"] == 1
-
-
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
     """Return a put and its routes as JSON; `shares` overrides each route's share of messages."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
@@ -109,16 +118,6 @@ def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None)
     }
 
 
-def _messages_without_choice(together: Sequence[tuple[PutVolume, PutPlan]]) -> dict[str, float]:
-    """Count by destination the messages that bypass balancing: local, or sent to a named XMITQ."""
-    by_qmgr = defaultdict[str, float](float)
-    for put, plan in together:
-        if plan.plan[c.REASON] == 0 and not plan.routes:
-            stays = plan.plan[c.KIND] == PlanKind.LOCAL.value
-            by_qmgr[put.qmgr if stays else plan.plan[c.RESOLVED_QMGR]] += put.messages
-    return by_qmgr
-
-
 def _destination_shares(
     requests: Sequence[Row], without_choice: Mapping[str, float]
 ) -> tuple[list[Row], list[Row]]:
@@ -129,10 +128,14 @@ def _destination_shares(
     """
     qmgrs = defaultdict[str, float](float, without_choice)
     channels = defaultdict[tuple[str, str], float](float)
-    for route, messages in _messages_by_route(requests):
-        qmgrs[route[c.DEST_QMGR]] += messages
-        if not route[c.IS_LOCAL]:
-            channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
+    for request in requests:
+        for route in request["routes"]:
+            if route.get(c.PUT_REASON):
+                continue
+            messages = request[MESSAGE_COUNT] * route[SHARE]
+            qmgrs[route[c.DEST_QMGR]] += messages
+            if not route[c.IS_LOCAL]:
+                channels[route[c.DEST_QMGR], route[c.CHANNEL]] += messages
     total = sum(qmgrs.values()) or 1.0
     qmgr_rows = [{c.DEST_QMGR: qmgr, SHARE: count / total} for qmgr, count in sorted(qmgrs.items())]
     channel_rows = [
@@ -140,13 +143,6 @@ def _destination_shares(
         for (qmgr, channel), count in sorted(channels.items())
     ]
     return qmgr_rows, channel_rows
-
-
-def _messages_by_route(requests: Sequence[Row]) -> Iterator[tuple[Row, float]]:
-    for request in requests:
-        for route in request["routes"]:
-            if not route.get(c.PUT_REASON):
-                yield route, request[MESSAGE_COUNT] * route[SHARE]
 
 
 def equivalent_weights(weights: Mapping[str, int]) -> list[list[str]]:

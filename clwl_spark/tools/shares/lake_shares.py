@@ -97,22 +97,15 @@ def put_shares(
     puts = [PutVolume(qmgr, name, messages=float(count)) for name, count in objects.items()]
     mix = compute_balance(puts, snapshot_id, topology, rule_set)
     paths = Paths(open_network(context.source, snapshot_id), rule_set)
-    traffic = {Put.of(put.request(snapshot_id)): put.messages for put in puts}
-    _plan_with_shares_of_mix(paths, puts, mix)
-    return SharesResult(snapshot_id, qmgr, mix, expected_dispositions(paths, traffic))
-
-
-def _plan_with_shares_of_mix(paths: Paths, puts: Sequence[PutVolume], mix: Balance) -> None:
-    """Overwrite the route shares in the puts' cached plans with their shares in the `mix`.
-
-    A plan's own shares assume that no other put uses its channels. After this call, `paths` follows
-    each put with the shares that it gets when all of `puts` compete for the channels.
-    """
-    requests = [put.request(paths.network.snapshot_id) for put in puts]
+    requests = [put.request(snapshot_id) for put in puts]
     paths.plans_of(requests)  # This fills `paths.plans`.
-    for request, row in zip(requests, mix.requests, strict=True):
+    traffic = {}
+    for put, request, row in zip(puts, requests, mix.requests, strict=True):
+        traffic[Put.of(request)] = put.messages
+        # A plan's own shares assume that no other put uses its channels, so use those in the mix.
         routes = [route | {EXPECTED_SHARE: route[SHARE]} for route in row["routes"]]
         paths.plans[request] = replace(paths.plans[request], routes=routes)
+    return SharesResult(snapshot_id, qmgr, mix, expected_dispositions(paths, traffic))
 
 
 def has_past_shares(lake: Lake) -> bool:

@@ -1,8 +1,7 @@
 """The result of `shares` for a terminal.
 
-A *request* is the puts to one object. A route's SHARE is its share when all the objects are used
-together, and its EXPECTED_SHARE that when its object is used alone. Its `step` is the whole part of
-1000 / CLWLWGHT.
+A route's SHARE is its share when all the objects are used together, and its EXPECTED_SHARE that
+when its object is used alone. Its `step` is the whole part of 1000 / CLWLWGHT.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,37 +25,35 @@ _MAX_ROWS: Final = 40
 def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[RenderableType]:
     several = len(shares.requests) > 1
     title = f"{qmgr}, snapshot {snapshot_id}: long-run shares, starting with no previous puts"
-    lines: list[RenderableType] = [title, *_unbalanced_objects(shares)]
-    lines += _routes_table(shares, several=several)
+    lines: list[RenderableType] = [title]
+    headings = ["object", "route", "channel", "weight", "step", "share"]
+    if several:
+        headings.append("if alone")
+    rows = []
+    for request in shares.requests:
+        name = str(request[c.OBJECT_NAME])
+        reason = request[c.REASON]
+        if reason != 0:
+            lines.append(f"{name} fails with {reason} {REASON_TEXTS.get(reason, '')}".rstrip())
+        elif not request["routes"]:
+            lines.append(f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}")
+        for route in request["routes"]:
+            cells = (
+                name,
+                route[c.DEST_QMGR],
+                "(local)" if route[c.IS_LOCAL] else route[c.CHANNEL],
+                str(route[c.CLWLWGHT]),
+                str(route["step"]),
+                f"{route[SHARE]:.2%}",
+                f"{route[EXPECTED_SHARE]:.2%}",
+            )
+            rows.append(cells[: len(headings)])
+    if rows:
+        lines += ["", Listing(headings, rows, {"weight", "step", "share", "if alone"})]
     if several:
         lines += ["", _totals_table(shares.queue_managers, "queue manager")]
         lines += ["", _totals_table(shares.channels, "channel")]
     return [*lines, *_share_notes(shares)]
-
-
-def _unbalanced_objects(shares: Balance) -> Iterator[str]:
-    for request in shares.requests:
-        name = request[c.OBJECT_NAME]
-        reason = request[c.REASON]
-        if reason != 0:
-            yield f"{name} fails with {reason} {REASON_TEXTS.get(reason, '')}".rstrip()
-        elif not request["routes"]:
-            yield f"{name} is not workload balanced: it resolves to kind {request[c.KIND]}"
-
-
-def _routes_table(shares: Balance, *, several: bool) -> list[RenderableType]:
-    """Render the routes' shares. With `several` objects, each also has its share if used alone."""
-    rows = [
-        _route_row(str(request[c.OBJECT_NAME]), route, several=several)
-        for request in shares.requests
-        for route in request["routes"]
-    ]
-    if not rows:
-        return []
-    headings = ["object", "route", "channel", "weight", "step", "share"]
-    if several:
-        headings.append("if alone")
-    return ["", Listing(headings, rows, {"weight", "step", "share", "if alone"})]
 
 
 def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
@@ -75,19 +72,6 @@ def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
         yield "This is a simulation on one snapshot, from an empty balancing history."
     else:
         yield "To see why a host got its share, use clwl ask host-shares."
-
-
-def _route_row(name: str, route: Row, *, several: bool) -> tuple[str, ...]:
-    """Return table cells for a route's channel, weight and share of an object's messages."""
-    cells = (
-        name,
-        route[c.DEST_QMGR],
-        "(local)" if route[c.IS_LOCAL] else route[c.CHANNEL],
-        str(route[c.CLWLWGHT]),
-        str(route["step"]),
-        f"{route[SHARE]:.2%}",
-    )
-    return (*cells, f"{route[EXPECTED_SHARE]:.2%}") if several else cells
 
 
 def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:

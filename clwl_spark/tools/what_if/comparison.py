@@ -7,7 +7,7 @@ sides.
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Final
 
 import pyarrow as pa
@@ -186,22 +186,15 @@ def summarize_moves(
     )
 
 
-def _puts_waiting_for_sender(flows: Sequence[FlowChange]) -> set[tuple[object, ...]]:
-    """Return the puts, at any hop, whose non-cluster sender channel is down on either side.
-
-    Each is a tuple of the PUT columns, and then True for before the change or False for after.
-    """
-    key = attrgetter(*PUT)
-    waiting: set[tuple[object, ...]] = set()
-    for change in flows:
-        for flow, is_before in ((change.before, True), (change.after, False)):
-            for flow_hop in filter(waits_for_sender, flow.flow_hops):
-                waiting.add((*key(flow_hop.hop.place), is_before))
-    return waiting
-
-
 def _with_sender_waits(ends: pa.Table, flows: Sequence[FlowChange]) -> pa.Table:
-    waiting = _puts_waiting_for_sender(flows)
+    """Mark the puts, at any hop, whose non-cluster sender channel is down on their side."""
+    key = attrgetter(*PUT)
+    waiting = {
+        (*key(flow_hop.hop.place), is_before)
+        for change in flows
+        for flow, is_before in ((change.before, True), (change.after, False))
+        for flow_hop in filter(waits_for_sender, flow.flow_hops)
+    }
     if not waiting:
         return ends
 
@@ -245,6 +238,12 @@ def _nulls_first(column: pa.ChunkedArray) -> pa.ChunkedArray:
     return pc.fill_null(column, "") if column.type == pa.string() else column
 
 
+def _busiest_channel(channels: Sequence[Row], side: str) -> Row | None:
+    """Return the channel with the most messages `before` or `after` a change; None if all idle."""
+    used = (row for row in channels if row[side])
+    return max(used, key=itemgetter(side, c.CHANNEL), default=None)
+
+
 def _count_moved(ends: pa.Table) -> float:
     """Count the messages that a change moves to another destination or reason code.
 
@@ -280,7 +279,7 @@ def _unread_counts(ends: pa.Table, networks: Sequence[Network]) -> pa.Table:
     `networks` has the network before and the one after. If it is empty, no queue counts as unread.
     """
     ends = _sum_by(ends.filter(pc.field(c.DEST_OBJECT).is_valid()), (c.DEST_QMGR, c.DEST_OBJECT))
-    queues = list(zip(ends[c.DEST_QMGR].to_pylist(), ends[c.DEST_OBJECT].to_pylist(), strict=True))
+    queues = list(as_tuples(ends.select([c.DEST_QMGR, c.DEST_OBJECT])))
     for position, side in enumerate(_SIDES):
         unread = _queues_without_reader(networks[position], queues) if networks else set()
         is_unread = pa.array([queue in unread for queue in queues], pa.bool_())
@@ -301,12 +300,3 @@ def _queues_without_reader(
     return {
         queue for queue in suspects if unread_share(readers_at(network.snapshot, [(*queue, 1.0)]))
     }
-
-
-def _busiest_channel(channels: Sequence[Row], side: str) -> Row | None:
-    """Return the channel with the most messages `before` or `after` a change; None if all idle."""
-    return max(
-        (row for row in channels if row[side]),
-        key=lambda row: (row[side], row[c.CHANNEL]),
-        default=None,
-    )

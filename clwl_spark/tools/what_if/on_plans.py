@@ -1,7 +1,6 @@
 """The puts that a what-if or a sweep follows, and their long-run shares.
 
-A possible put is one that the definitions allow, whether or not any message makes it. A request is
-a put without its bind option, length and persistence, so several puts can share one.
+A possible put is one that the definitions allow, whether or not any message makes it.
 """
 
 from collections import defaultdict
@@ -179,7 +178,11 @@ def compare_plans(
 
     # A request is touched if its routes or its number of messages can change. Those get separate
     # rows for each side. All others get one row for both.
-    old_routes = _routes_before(workload, later_before)
+    first_routes = workload.memo.get(
+        "routes", lambda: expected_routes(workload.paths, first_hops, is_first=True)
+    )
+    later_routes = expected_routes(workload.paths, later_before, is_first=False)
+    old_routes = pa.concat_tables([first_routes, later_routes])
     touched_keys = set(map(attrgetter(*PUT, c.VIA), touched))
     is_touched = pa.array([key in touched_keys for key in request_keys(old_routes)], pa.bool_())
     touched_routes = [
@@ -193,14 +196,6 @@ def compare_plans(
     moves = summarize_moves(pa.concat_tables(touched_routes), networks, flows, unchanged)
     changed_rows = [row for row in effect.differences if row.table in COMPARED_TABLES]
     return moves, PlanDetails(workload.basis, len(first_hops), len(replanned), changed_rows)
-
-
-def _routes_before(workload: Workload, later: _Counts) -> pa.Table:
-    """Return the expected messages on each route before the change, at the first and later hops."""
-    first_hops = workload.memo.get(
-        "routes", lambda: expected_routes(workload.paths, workload.requests, is_first=True)
-    )
-    return pa.concat_tables([first_hops, expected_routes(workload.paths, later, is_first=False)])
 
 
 def _routes_after(

@@ -54,11 +54,6 @@ class _TableLine(NamedTuple):
     after: float
 
 
-class _Totals(NamedTuple):
-    before: float
-    after: float
-
-
 def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
     """Render a simulated change's verdict, problems and before-and-after message counts."""
     parts = [*_flow_parts(answer, limit), *_route_parts(answer, limit)]
@@ -83,7 +78,16 @@ def what_if_parts(answer: WhatIf, limit: int) -> list[RenderableType]:
 def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
     flows = answer.flows
     verdict = answer.assessment.summary
-    findings = _findings_beyond_harm(answer)
+    # "New harm" and "Unknown" are printed separately, so drop the findings about puts that have the
+    # same faulty object as one of those.
+    harmed = {
+        (harm.ending.owner, harm.ending.object) for harm in (*flows.new_harm, *flows.unknowns)
+    }
+    findings = [
+        finding
+        for finding in answer.findings
+        if not (finding.flows and (finding.qmgr, finding.object) in harmed)
+    ]
     yield from verdict_lines(answer.assessment)
     # If the verdict already states a finding, only its details follow.
     stated = next((finding for finding in findings if finding.summary.rstrip(".") in verdict), None)
@@ -99,21 +103,6 @@ def _flow_parts(answer: WhatIf, limit: int) -> Iterator[RenderableType]:
         yield f"  {finding.summary}"
         yield from (f"  {line}" for line in _finding_details(answer, finding))
     yield from _impact_lines("Repaired", flows.repaired, limit, verdict)
-
-
-def _findings_beyond_harm(answer: WhatIf) -> list[Finding]:
-    """Return a what-if's findings, without those that its lists of failing puts already cover.
-
-    "New harm" and "Unknown" are printed separately. A finding about puts is dropped if one of those
-    lists has the same faulty object.
-    """
-    harms = (*answer.flows.new_harm, *answer.flows.unknowns)
-    harmed = {(harm.ending.owner, harm.ending.object) for harm in harms}
-    return [
-        finding
-        for finding in answer.findings
-        if not (finding.flows and (finding.qmgr, finding.object) in harmed)
-    ]
 
 
 def _scope_lines(answer: WhatIf) -> Iterator[RenderableType]:
@@ -236,11 +225,15 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     to the totals.
     """
     moves = answer.moves
-    changed = [
-        row
-        for row in _rows_by_route(moves)
-        if not isclose(row.before, row.after, abs_tol=_TOLERANCE)
-    ]
+    channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
+    rows = [*channels]
+    # Each destination also gets a row for its messages that use no cluster channel, such as local
+    # puts.
+    for (qmgr,), before, after in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
+        over_channels = (row for row in channels if row.names[0] == qmgr)
+        rows.append(_remainder_row((qmgr, _NONE), before, after, over_channels))
+
+    changed = [row for row in rows if not isclose(row.before, row.after, abs_tol=_TOLERANCE)]
     largest = sorted(changed, key=lambda row: -abs(row.after - row.before))[:limit]
     failed = _TableLine(("(the put fails)", ""), *moves.failed)
     if not largest and failed.before == failed.after:
@@ -252,21 +245,6 @@ def _destination_rows(answer: WhatIf, limit: int) -> list[_TableLine]:
     not_put = _TableLine((f"(not put: {join_names(answer.down)} down)", ""), 0, lost)
     rest = (others, failed, not_put)
     return largest + [row for row in rest if max(row.before, row.after) > _TOLERANCE]
-
-
-def _rows_by_route(moves: Moves) -> list[_TableLine]:
-    """Return before-and-after rows of the messages by destination and cluster channel.
-
-    Each destination also gets a row for the rest of its messages, which use no cluster channel,
-    such as local puts.
-    """
-    channels = _comparison_rows(moves.by_channel, (c.DEST_QMGR, c.CHANNEL))
-    rows = [*channels]
-    for total in _comparison_rows(moves.by_qmgr, (c.DEST_QMGR,)):
-        (qmgr,) = total.names
-        over_channels = (row for row in channels if row.names[0] == qmgr)
-        rows.append(_remainder_row((qmgr, _NONE), total.before, total.after, over_channels))
-    return rows
 
 
 def _mqsc_lines(answer: WhatIf, limit: int) -> list[str]:
@@ -347,22 +325,22 @@ def _comparison_rows(found: Iterable[Mapping[str, Any]], keys: Sequence[str]) ->
     ]
 
 
-def _column_totals(rows: Iterable[_TableLine]) -> _Totals:
+def _column_totals(rows: Iterable[_TableLine]) -> tuple[float, float]:
     before = 0.0
     after = 0.0
     for row in rows:
         before += row.before
         after += row.after
-    return _Totals(before, after)
+    return before, after
 
 
 def _remainder_row(
     names: tuple[str, ...], before: float, after: float, rows: Iterable[_TableLine]
 ) -> _TableLine:
     """Return the "others" row of a before-and-after table: message totals minus listed `rows`."""
-    taken = _column_totals(rows)
+    taken_before, taken_after = _column_totals(rows)
     return _TableLine(
-        names, max(round(before - taken.before, 4), 0), max(round(after - taken.after, 4), 0)
+        names, max(round(before - taken_before, 4), 0), max(round(after - taken_after, 4), 0)
     )
 
 
@@ -422,13 +400,13 @@ def _rounded_with_total(
     """
     units = precision.units
     rounded = list(rows)
-    total = _Totals(0.0, 0.0)
+    total = _TableLine((), 0.0, 0.0)
     # Take the unchanged rows first. Both running sums are still equal then, so rounding cannot make
     # such a row look changed.
     for index in sorted(range(len(rows)), key=lambda at: rows[at].before != rows[at].after):
         row = rows[index]
         previous = total
-        total = _Totals(previous.before + row.before, previous.after + row.after)
+        total = _TableLine((), previous.before + row.before, previous.after + row.after)
         before = units(total.before) - units(previous.before)
         after = units(total.after) - units(previous.after)
         rounded[index] = _TableLine(row.names, before, after)

@@ -48,11 +48,10 @@ from clwl_spark.tools.review.review import Criteria, review_change
 from clwl_spark.tools.shared.mqsc.changes import has_effect, run_changes
 from clwl_spark.tools.shared.mqsc.findings import Kind
 from clwl_spark.tools.shared.mqsc.scripts import ScriptRun
-from clwl_spark.tools.what_if.comparison import Moves, compare_by_replay
+from clwl_spark.tools.what_if.comparison import compare_by_replay
 from clwl_spark.tools.what_if.on_plans import (
     SMALL_NETWORK_QMGRS,
     Basis,
-    PlanDetails,
     Workload,
     compare_plans,
     count_lake_puts,
@@ -136,7 +135,13 @@ def simulate_change(
         assessment = assertions.applied_to(assessment)
     context.progress("planning", 1, 1)
 
-    moves, details = _count_moves(context, effect, workload, flows, method)
+    details = None
+    replays_by_default = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
+    if method == WhatIfMethod.REPLAY or replays_by_default:
+        options = route_options(context.settings)
+        moves = compare_by_replay(lake, effect, flows.changes, options, context.progress)
+    else:
+        moves, details = compare_plans(effect, workload, flows.changes)
     snapshot_id = sides.original.snapshot_id
     rule_set = effect.before.rule_set
     new_hosts = advise_added_hosts(lake, snapshot_id, sides, moves.by_object, rule_set)
@@ -197,25 +202,19 @@ def _judge(
     traffic = workload.messages if workload.basis.is_traffic else {}
     review = _review_proposal(context, proposal, run, effect, traffic, only)
     flows = only or compare()  # The review has planned these puts among all the others.
-    assessment = _assessment(review, flows, counts_flows=only is not None)
+    # The review decides the verdict, but the flows give the summary if they agree. If the review
+    # was limited to those flows, the worse of the two verdicts counts.
+    compared = flows.assessment
+    reviewed = review.assessment
+    worst_first = list(Verdict)
+    is_as_bad = worst_first.index(compared.verdict) <= worst_first.index(reviewed.verdict)
+    is_decisive = compared.verdict == reviewed.verdict or (only is not None and is_as_bad)
     findings = [
         finding
         for finding in review.concerns
         if finding.verdict != Verdict.OK or finding.kind in (Kind.STOPPED, Kind.REJECTED)
     ]
-    return flows, findings, assessment
-
-
-def _count_moves(
-    context: Context, effect: Effect, workload: Workload, flows: FlowComparison, method: str
-) -> tuple[Moves, PlanDetails | None]:
-    """Count the messages on each route on both sides, by a replay or from long-run shares."""
-    replays_by_default = method == WhatIfMethod.AUTO and workload.basis == Basis.MESSAGES
-    if method == WhatIfMethod.REPLAY or replays_by_default:
-        options = route_options(context.settings)
-        moves = compare_by_replay(context.lake, effect, flows.changes, options, context.progress)
-        return moves, None
-    return compare_plans(effect, workload, flows.changes)
+    return flows, findings, compared if is_decisive else reviewed
 
 
 def _binding_notes(flows: FlowComparison) -> list[str]:
@@ -255,21 +254,6 @@ def _review_proposal(
     return review_change(simulated_change(context, effect, run), criteria, effect, only)
 
 
-def _assessment(review: Review, flows: FlowComparison, *, counts_flows: bool) -> Assessment:
-    """Return a what-if's overall verdict (ok, harm or unknown) on a change, with its summary.
-
-    The review decides the verdict. If the comparison of paths in `flows` has the same one, its
-    summary is used. `counts_flows` means that the review was limited to `flows`, and the worse of
-    the two verdicts then counts.
-    """
-    compared = flows.assessment
-    reviewed = review.assessment
-    worst_first = list(Verdict)
-    is_as_bad = worst_first.index(compared.verdict) <= worst_first.index(reviewed.verdict)
-    is_decisive = compared.verdict == reviewed.verdict or (counts_flows and is_as_bad)
-    return compared if is_decisive else reviewed
-
-
 def lake_version(context: Context) -> LakeVersion:
     """Return the catalog of stored configuration snapshots, cached in a long-lived process."""
     cached = context.cache(PlanCache).current(context.source) if context.is_long_lived else None
@@ -292,7 +276,14 @@ def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
     paths, cache = unchanged_paths(open_network(snapshot, snapshot.snapshot_id), context.rule_set())
 
     def apply() -> _Applied:
-        sides, run = _changed_sides(version, snapshot, proposal)
+        run = None
+        if proposal.to is None:
+            scripts = read_script_files(list(map(Path, proposal.scripts)))
+            sides, run = run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
+        else:
+            other = version.catalog.chosen(proposal.to)
+            sides = sides_from_snapshots(snapshot, snapshot.snapshot_id, other)
+            sides.changed.check()
         effect = Effect(paths, Network(sides.changed, paths.network.stated))
         # A change without effect is no error if the review fails it anyway, so that the user sees
         # the findings.
@@ -306,19 +297,6 @@ def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
     if proposal.scripts:
         return apply()
     return cache.get((tuple(proposal.commands), proposal.to), apply)
-
-
-def _changed_sides(
-    version: LakeVersion, snapshot: Snapshot, proposal: Proposal
-) -> tuple[Sides, ScriptRun | None]:
-    """Return a snapshot before and after a proposal, with the commands if it has any."""
-    if proposal.to is not None:
-        other = version.catalog.chosen(proposal.to)
-        sides = sides_from_snapshots(snapshot, snapshot.snapshot_id, other)
-        sides.changed.check()
-        return sides, None
-    scripts = read_script_files(list(map(Path, proposal.scripts)))
-    return run_changes(snapshot, list(map(parse_change, proposal.commands)), scripts)
 
 
 def traffic_workload(

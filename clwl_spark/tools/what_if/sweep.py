@@ -323,47 +323,24 @@ def _all_wait(choices: Iterable[_ChoiceShares]) -> bool:
     return min((choice.waiting for choice in choices), default=0.0) > 1 - _TOLERANCE
 
 
-class LaterHopCosts:
-    """Adds up what failures do to the puts that queue managers forward.
+def _add_later_hops(cost: OutageCost, paths: Paths, change: FlowChange, messages: float) -> None:
+    """Add to an outage's cost the messages of one put that move or wait at its later hops.
 
     A failure also changes how many messages reach each gateway, so whole flows are compared.
+    `paths` are those without the outage.
     """
-
-    def __init__(self, cases: Iterable[OutageCase]) -> None:
-        self._costs = {case: OutageCost(case) for case in cases}
-
-    def add(self, case: OutageCase, paths: Paths, change: FlowChange, messages: float) -> None:
-        """Add an outage's effect on one put's later hops: the messages that move or wait.
-
-        `change` has the put's flow before and during the outage `case`, and `messages` is its
-        number of messages. `paths` are those without the outage.
-        """
-        cost = self._costs[case]
-        for flow_hop, visits in list(visited_flow_hops(change.after))[1:]:
-            usual = paths.flow_hops[flow_hop.hop.place]
-            # A hop that the failure does not affect is the same object in both flows.
-            if usual is not flow_hop:
-                old = _sent_shares(usual)
-                new = _sent_shares(flow_hop)
-                gains = {
-                    channel: messages * visits * max(share - old[channel], 0.0)
-                    for channel, share in new.items()
-                }
-                # The key None is for the messages that wait. Any other gain is a move.
-                cost.messages_waiting += gains.pop(None, 0.0)
-                cost.messages_moved += sum(gains.values())
-
-    def with_first_hops(self, case: OutageCase, first: FirstHopCosts) -> OutageCost:
-        """Return the moved and waiting messages of all hops."""
-        later_cost = self._costs[case]
-        first_cost = first.survivals[case]
-        cost = OutageCost(
-            case,
-            later_cost.messages_moved + first_cost.messages_moved,
-            later_cost.messages_waiting + first_cost.messages_waiting,
-        )
-        cost.round_figures()
-        return cost
+    for flow_hop, visits in list(visited_flow_hops(change.after))[1:]:
+        usual = paths.flow_hops[flow_hop.hop.place]
+        # A hop that the failure does not affect is the same object in both flows.
+        if usual is not flow_hop:
+            old = _sent_shares(usual)
+            gains = {
+                channel: messages * visits * max(share - old[channel], 0.0)
+                for channel, share in _sent_shares(flow_hop).items()
+            }
+            # The key None is for the messages that wait. Any other gain is a move.
+            cost.messages_waiting += gains.pop(None, 0.0)
+            cost.messages_moved += sum(gains.values())
 
 
 def _sent_shares(flow_hop: FlowHop) -> defaultdict[Hashable, float]:
@@ -582,7 +559,14 @@ def run_sweep(
 
     Without `traffic`, each possible put counts once, and there are no loads.
     """
-    workload = _workload_of(paths, traffic and traffic.times(factor))
+    if traffic:
+        scaled = traffic.times(factor).messages
+        messages = {put: float(by_hour.sum()) for put, by_hour in scaled.items()}
+        basis = Basis.PUTS if traffic.hours == [None] else Basis.MESSAGES
+        workload = Workload(basis, paths.merged_by_persistence(messages), paths)
+    else:
+        possible = one_message_each(entry_points(paths.network, addressed=False))
+        workload = Workload(Basis.POSSIBLE, possible, paths)
     sweep = _Sweep(workload, kinds)
     # Puts to the same name share their later hops, so they belong in the same batch.
     puts = sorted(workload.messages, key=lambda put: (put.object_name, put))
@@ -594,15 +578,6 @@ def run_sweep(
     return sweep.result(grid, has_limits=bool(limits))
 
 
-def _workload_of(paths: Paths, traffic: HourlyPuts | None) -> Workload:
-    if not traffic:
-        possible = one_message_each(entry_points(paths.network, addressed=False))
-        return Workload(Basis.POSSIBLE, possible, paths)
-    messages = {put: float(by_hour.sum()) for put, by_hour in traffic.messages.items()}
-    basis = Basis.PUTS if traffic.hours == [None] else Basis.MESSAGES
-    return Workload(basis, paths.merged_by_persistence(messages), paths)
-
-
 class _Sweep:
     """Adds up the effect of each single failure on a workload, one batch of puts at a time."""
 
@@ -612,7 +587,6 @@ class _Sweep:
         components = list_components(self._network)
         self._first = FirstHopCosts(components, [(outage,) for outage in components.outages(kinds)])
         self._cases = {case: SweepCase(cost) for case, cost in self._first.survivals.items()}
-        self._later = LaterHopCosts(self._cases)
         self._uncounted = dict(workload.requests)
         self._old_problems = ProblemTally()
         # For each assumption that some flow relies on, one flow that can describe it.
@@ -626,14 +600,19 @@ class _Sweep:
             paths = Paths(self._network, paths.rule_set)
         flows = paths.flows(puts)
         loads = {}
+        new_requests = {}
         for put, flow in flows.items():
             messages = self._workload.messages[put]
             self._old_problems.add(put, flow.problems, messages)
             self._assumed |= dict.fromkeys(flow.assumed, flow)
             # Synthetic puts that name only a queue manager add no load.
-            adds_load = put.request(self._network.snapshot_id) in self._workload.requests
-            loads[put] = messages if adds_load else 0.0
-        self._first.add(paths, self._take_new_requests(flows))
+            request = put.request(self._network.snapshot_id)
+            loads[put] = messages if request in self._workload.requests else 0.0
+            # Puts that differ only in their options share one request, even across batches. Its
+            # messages must count only once.
+            if request in self._uncounted:
+                new_requests[request] = self._uncounted.pop(request)
+        self._first.add(paths, new_requests)
         self._add_changed_flows(paths, flows, loads)
         self._add_stopped_senders(flows)
 
@@ -641,7 +620,11 @@ class _Sweep:
         """Complete each case's costs and loads, after the last batch."""
         self._first.finish()
         for (failure,), case in self._cases.items():
-            case.all_hops = self._later.with_first_hops((failure,), self._first)
+            # Until now, `all_hops` has only the later ones.
+            case.all_hops.case = (failure,)
+            case.all_hops.messages_moved += case.survival.messages_moved
+            case.all_hops.messages_waiting += case.survival.messages_waiting
+            case.all_hops.round_figures()
             if grid:
                 case.loads = grid.cells(failure)
                 case.overloads = grid.overloads(failure)
@@ -659,19 +642,6 @@ class _Sweep:
             has_limits=has_limits,
         )
 
-    def _take_new_requests(self, puts: Iterable[Put]) -> dict[Request, float]:
-        """Return the message count of each of the puts' requests, and mark it as counted.
-
-        Puts that differ only in their options share one request, even across batches. A request
-        that an earlier call has returned is left out, so that its messages count only once.
-        """
-        requests = {}
-        for put in puts:
-            request = put.request(self._network.snapshot_id)
-            if request in self._uncounted:
-                requests[request] = self._uncounted.pop(request)
-        return requests
-
     def _add_changed_flows(
         self, paths: Paths, flows: Mapping[Put, Flow], loads: Mapping[Put, float]
     ) -> None:
@@ -686,7 +656,7 @@ class _Sweep:
         for case, changes in flow_changes_during(paths, flows, list(self._cases), forwarded):
             for change in changes:
                 self._cases[case].add(change, self._workload.messages[change.put])
-                self._later.add(case, paths, change, loads[change.put])
+                _add_later_hops(self._cases[case].all_hops, paths, change, loads[change.put])
             self._add_waits_for_senders(self._cases[case].survival, changes)
 
     def _add_waits_for_senders(self, cost: OutageCost, changes: Iterable[FlowChange]) -> None:

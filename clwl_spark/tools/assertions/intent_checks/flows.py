@@ -1,6 +1,6 @@
 """Read from a put's flow how much of it should reach a target, and whether a standby is needed."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.standbys import Standbys
@@ -31,7 +31,7 @@ def is_for_queue(flow: Flow, queue: str) -> bool:
     return any(queue in (hop.place.object_name, hop.plan[c.RESOLVED_OBJECT]) for hop in flow.hops)
 
 
-def portion_of(paths: Paths, put: Put, target: Target, ignored: frozenset[str]) -> Portion:
+def portion_of(paths: Paths, put: Put, target: Target, ignored: Container[str] = ()) -> Portion:
     """Return where one message of a put goes, once any wait has ended.
 
     The messages for the `ignored` hosts do not count.
@@ -64,7 +64,7 @@ def reach_by_route(paths: Paths, flow_hop: FlowHop, target: Target) -> list[tupl
         if not target.is_final and is_sent_to(flow_hop, transfer, (target.host, target.channel)):
             part = 1.0
         elif transfer.to:
-            part = portion_of(paths, transfer.to, target, frozenset()).reached
+            part = portion_of(paths, transfer.to, target).reached
         else:
             has_arrived = target.is_final and ending and ending.has_arrived
             part = float(bool(has_arrived and ending and (ending.queue, ending.qmgr) == target[:2]))

@@ -38,7 +38,7 @@ from clwl_spark.tools.assertions.intent_checks.proposed import (
 )
 from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Targets
 from clwl_spark.tools.assertions.model import Assertion, is_about_traffic, matches, statement_text
-from clwl_spark.tools.assertions.results import AssertionResult, AssertionVerdict
+from clwl_spark.tools.assertions.results import AssertionReport, AssertionVerdict
 
 _HOUR: Final = timedelta(hours=1)
 _LOOK_BACK: Final = timedelta(days=7)
@@ -78,8 +78,7 @@ class AssertionGates:
         context = self._context
         paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
         report = check_assertions(assertions, paths, context, self._puts)
-        rows = {result.assertion: _rows_of(result) for result in report.results}
-        return _as_gates(rows, started)
+        return _as_gates(_failing_rows(report), started)
 
     def of_outcomes(self) -> list[GateResult]:
         """Check each hour of the period. What assumes a failure is checked on its last snapshot."""
@@ -101,7 +100,7 @@ class AssertionGates:
         hourly = [each for each in assertions if is_hourly(each.statement)]
         assumed = [each for each in assertions if each not in hourly]
         report = check_assertions(assumed, paths, context, standbys=self.standbys, may_be_idle=True)
-        rows = {result.assertion: _rows_of(result) for result in report.results}
+        rows = _failing_rows(report)
 
         facts = [assertion.statement.fact for assertion in hourly]
         check = HourlyCheck(context.lake, rule_set, facts, self.standbys)
@@ -222,14 +221,17 @@ def _last_time(change: ChoiceChange, end: datetime) -> datetime:
     return change.until if change.until and change.until < end else change.at
 
 
-def _rows_of(result: AssertionResult) -> list[Row]:
-    if result.verdict == AssertionVerdict.ERROR:
-        return [_not_evaluated(result.error)]
-    has_outages = bool(result.assertion.statement.conditions)
-    return [
-        {"detail": f"{failure.found} when {failure.case}" if has_outages else failure.found}
-        for failure in result.failing
-    ]
+def _failing_rows(report: AssertionReport) -> dict[Assertion, list[Row]]:
+    rows = {}
+    for result in report.results:
+        has_outages = bool(result.assertion.statement.conditions)
+        rows[result.assertion] = [
+            {"detail": f"{failure.found} when {failure.case}" if has_outages else failure.found}
+            for failure in result.failing
+        ]
+        if result.verdict == AssertionVerdict.ERROR:
+            rows[result.assertion] = [_not_evaluated(result.error)]
+    return rows
 
 
 def _not_evaluated(why: str) -> Row:

@@ -282,8 +282,7 @@ class HourlyCheck:
         def reached(snapshot_id: str) -> float:
             paths = self._paths_of(snapshot_id)
             return sum(
-                group.messages * portion_of(paths, group.put, target, frozenset()).reached
-                for group in groups
+                group.messages * portion_of(paths, group.put, target).reached for group in groups
             )
 
         moved = reached(change.snapshot_id) - reached(change.previous_id)

@@ -160,9 +160,11 @@ class _TrafficCheck:
     @cached_property
     def _traffic(self) -> HourlyPuts | None:
         traffic = self._read_traffic()
-        flows = self._paths.flows(traffic.messages if traffic else ())
+        if not traffic:
+            return None
+        flows = self._paths.flows(traffic.messages)
         # A misspelled --put would give every host the load 0, which is within every limit.
-        for put, flow in flows.items() if traffic and traffic.hours == [None] else ():
+        for put, flow in flows.items() if traffic.hours == [None] else ():
             reason = flow.flow_hops[0].hop.plan[c.REASON]
             if reason and put.qmgr not in self._paths.network.down:
                 failure = f"the stated put to {put.target} on {put.qmgr} fails"
@@ -355,7 +357,7 @@ def _possible_shares(
     """Yield a target's expected share, and the highest and the lowest that are possible."""
     reached = total = 0.0
     for put, messages in mix.items():
-        portion = portion_of(paths, put, target, frozenset())
+        portion = portion_of(paths, put, target)
         reached += messages * portion.reached
         total += messages * portion.total
     senders = first_names(sorted({put.qmgr for put in mix}))
@@ -453,7 +455,7 @@ def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Me
     wrong = [put for put, hosts in bypassed.items() if hosts]
     if not wrong:
         return Measurement(1.0, f"{name} gets nothing while another host can be used")
-    reached = sum(mix[put] * portion_of(paths, put, standby, frozenset()).reached for put in wrong)
+    reached = sum(mix[put] * portion_of(paths, put, standby).reached for put in wrong)
     share = reached / sum(mix.values())
     senders = first_names(sorted({put.qmgr for put in wrong}))
     hosts = first_names(sorted(set(chain.from_iterable(bypassed.values()))))

@@ -24,6 +24,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import Persistence, Via
 from clwl_spark.routing.paths.changes.outages import OutageCase, down_qmgrs, flow_hops_during
 from clwl_spark.routing.paths.engine import Paths
@@ -959,7 +960,7 @@ def _is_clear_in_all(
 
 def _later_places(flows: _Flows, puts: Iterable[Put]) -> list[Put]:
     """Return some places, and all that they lead to."""
-    places = [put for put in puts if put in flows.places]
+    places = among(puts, flows.places)
     found = set(places)
     for put in places:  # The list grows as further places are found.
         for _, target, _ in flows.places[put].moves:

@@ -6,9 +6,9 @@ ON clause, or EVERYWHERE for `ON *`. An outline lists a snapshot's object names 
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Final
 
 from clwl_spark.errors import IngestError, InputError
 from clwl_spark.mq import commands
@@ -41,11 +41,11 @@ from clwl_spark.routing.paths.changes.parser import (
     DefinitionChange,
     OtherCommand,
 )
-from clwl_spark.routing.paths.network import Network
+from clwl_spark.routing.paths.network import Network, one_of
 from clwl_spark.routing.paths.references import exists
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
@@ -348,10 +348,7 @@ def _with_consumers(snapshot: Snapshot, consumers: Mapping[tuple[str, str], int]
     """Return a snapshot with new IPPROCS values for some (queue manager, queue) pairs."""
     if not consumers:
         return snapshot
-    queues = {queue for _, queue in consumers}
-
-    def condition(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
-        return is_in(col(c.QUEUE), queues)
+    condition = one_of(c.QUEUE, {queue for _, queue in consumers})
 
     existing = snapshot.select(QUEUE_STATUS.name, condition).to_pylist()
     rows = {(row[c.QMGR], row[c.QUEUE]): row for row in existing}

@@ -23,6 +23,7 @@ from clwl_spark.mq.read.base import is_initial
 from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.vocabulary import CHLAUTH, RULE_CONDITIONS, QmType
 from clwl_spark.routing.paths.changes.rows import changed_rows
 from clwl_spark.routing.paths.findings import Cause, evidence_in
@@ -201,12 +202,8 @@ class Edit:
             now = " ".join(map(new.text, self.keywords))
             was = " ".join(map(old.text, self.keywords))
             return f"{self._label} has {now} instead of {was}"
-        values = " ".join(map(new.text, self._interpreted_in(new)))
+        values = " ".join(map(new.text, among(self.interpreted, new.values)))
         return f"{self._label} is new, with {values}" if values else f"{self._label} is new"
-
-    def _interpreted_in(self, state: ObjectState) -> list[str]:
-        """Return the changed, interpreted keywords that have a non-default value in `state`."""
-        return [keyword for keyword in self.interpreted if keyword in state.values]
 
     def _as_command(self) -> str:
         """Describe an object's change as the MQSC command that would make it, if there is one."""
@@ -221,8 +218,7 @@ class Edit:
             return "; ".join([*suspended, *resumed])
         if self.kind == CHLAUTH:
             # A rule's name already has its profile and conditions.
-            in_name = ("CHLAUTH", *RULE_CONDITIONS)
-            keywords = [keyword for keyword in self.keywords if keyword not in in_name]
+            keywords = other_than(self.keywords, "CHLAUTH", *RULE_CONDITIONS)
             state = " ".join(map(self.new.text, keywords)) if self.new else "is removed"
             return f"CHLAUTH rule {self.name} {state}".strip()
         if self.kind == "qmgr" and not (old and new):
@@ -233,7 +229,7 @@ class Edit:
         if old and self.is_altered:
             was = " ".join(map(old.text, self.keywords))
             return f"{self._command_text('ALTER', new, self.keywords)}, was {was}"
-        return self._command_text("DEFINE", new, self._interpreted_in(new))
+        return self._command_text("DEFINE", new, among(self.interpreted, new.values))
 
     def _command_text(self, verb: str, new: ObjectState, keywords: Sequence[str]) -> str:
         """Format a DEFINE or ALTER of some attributes. A status is shown without the verb."""
@@ -466,15 +462,6 @@ def _add_row_to_state(state: ObjectState, table: str, row: Row) -> None:
     if table in OBJECT_TABLES:
         state.subtype = row.get(c.QTYPE) or row.get(c.CHLTYPE) or OBJECT_TABLES[table].subtypes[0]
         _add_cluster(state, "REPOS" if table == "queue_managers" else "CLUSTER", row.get(c.CLUSTER))
-    _add_interpreted(state, table, row)
-
-
-def _add_interpreted(state: ObjectState, table: str, row: Row) -> None:
-    """Add a row's attribute columns to `state`, under their MQSC keywords.
-
-    Each attribute gets an entry in `defaults`. It also goes into `stated` unless it is null, and
-    into `values` if it differs from its default.
-    """
     for column, attribute in ATTRIBUTES[table].items():
         # These, such as SUSPEND and the backlog, are not compared as attributes of this object.
         if attribute.keyword in _STORED_APART:

@@ -40,6 +40,7 @@ from clwl_spark.routing.paths.model import Fault
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.references import exists, lists_all
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import pick
 from clwl_spark.snapshots.project import Entry
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
@@ -139,18 +140,12 @@ class Interpreter:
         self._warn_if_in_use(statement, command, old)
         # An ALTER of an object that the files do not show must not create it.
         if old or command.verb != "ALTER" or command.kind == "qmgr":
-            self._record(statement, new)
+            # With QSGDISP(SHARED) or GROUP, the state applies to the whole queue-sharing group.
+            for reached in statement.reached(self.network.snapshot):
+                # Another member keeps a private object of the same name.
+                if reached == key or not self._is_private(reached):
+                    self._changed[reached] = new
         return ""
-
-    def _record(self, statement: ScriptStatement, new: _Object | None) -> None:
-        """Record an object's state after a command, for later commands. It is None if deleted.
-
-        With QSGDISP(SHARED) or GROUP, the state applies to the whole queue-sharing group.
-        """
-        for key in statement.reached(self.network.snapshot):
-            # Another member keeps a private object of the same name.
-            if key == statement.key or not self._is_private(key):
-                self._changed[key] = new
 
     def rejection_in_result(self, statement: ScriptStatement, earlier: Network) -> str:
         """Return why MQ would reject a command added to a definitions file, or "" if it is valid.
@@ -193,16 +188,10 @@ class Interpreter:
             return NO_RULE if is_missing else ""
         if command.kind == "cluster":
             return self._repository_conflict(qmgr, command)
-        # SET CHLAUTH and SET AUTHREC name a profile, which is not checked against the objects.
-        return "" if command.verb == "SET" else self._missing_reference(statement)
-
-    def _missing_reference(self, statement: ScriptStatement) -> str:
-        """Return why the object or cluster that a command acts on is certainly missing, or ""."""
-        qmgr = statement.qmgr
         kind, name = named_object(statement)
-        # A kind in upper case, such as SERVICE, is one that snapshots do not store and so cannot
-        # check.
-        if not name or kind.isupper() or self._may_exist(qmgr, kind, name):
+        # SET CHLAUTH and SET AUTHREC name a profile, which is not checked against the objects. A
+        # kind in upper case, such as SERVICE, is one that snapshots do not store.
+        if command.verb == "SET" or not name or kind.isupper() or self._may_exist(qmgr, kind, name):
             return ""
         return (
             f"{qmgr} is not in cluster {name}" if kind == "cluster" else f"there is no such {kind}"
@@ -449,7 +438,12 @@ class Interpreter:
         usages = {old.values.get("USAGE"), command.values.get("USAGE")} - {None}
         needs_force = len(usages) > 1 and "FORCE" not in command.values
         is_delete = command.verb == "DELETE"
-        in_use = self._signs_of_use(statement, command)
+        status = self.network.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, command.name)
+        is_emptied = "PURGE" in command.values or statement.key in self._emptied
+        columns = [c.IPPROCS, c.OPPROCS] if is_emptied else [c.IPPROCS, c.OPPROCS, c.CURDEPTH]
+        in_use = " ".join(
+            f"{column.upper()}({status[column]})" for column in columns if status.get(column)
+        )
         if in_use and (is_delete or needs_force):
             what = "the DELETE" if is_delete else "a new USAGE without FORCE"
             text = f"MQ rejects {what} of {command.name} while it still has {in_use}"
@@ -457,15 +451,6 @@ class Interpreter:
             self.warnings.append(
                 change_finding(Kind.REJECTED, Verdict.OK, text, [statement.cause], fault=fault)
             )
-
-    def _signs_of_use(self, statement: ScriptStatement, command: ParsedCommand) -> str:
-        """Return a queue's captured handles and messages, as in "IPPROCS(1) CURDEPTH(5)", or ""."""
-        status = self.network.row(QUEUE_STATUS, statement.qmgr, c.QUEUE, command.name)
-        is_emptied = "PURGE" in command.values or statement.key in self._emptied
-        columns = [c.IPPROCS, c.OPPROCS] if is_emptied else [c.IPPROCS, c.OPPROCS, c.CURDEPTH]
-        return " ".join(
-            f"{column.upper()}({status[column]})" for column in columns if status.get(column)
-        )
 
 
 def _value_conflicts(name: str, state: _Object) -> Iterator[str]:
@@ -654,7 +639,7 @@ class Scripts(dict[str, str]):
     def only(self, files: Iterable[str]) -> "Scripts":
         """Return a copy with only these files' MQSC scripts, keeping the project settings."""
         copy = Scripts()
-        copy.update({file: self[file] for file in files})
+        copy.update(pick(self, files))
         copy.entries = self.entries
         copy.skipped = self.skipped
         return copy
@@ -776,9 +761,8 @@ def run_statements(
     ]
     interpreter = Interpreter(network)
     failures = {statement: why for statement in statements if (why := interpreter.run(statement))}
-    accepted = [statement for statement in statements if statement not in failures]
     # Only MQSC with a known queue manager is applied. Other lines are reported as unreadable.
-    tried = [statement for statement in accepted if statement.qmgr and statement.action]
+    tried = [each for each in statements if each not in failures and each.qmgr and each.action]
     snapshot, unapplied = apply_statements(network.snapshot, tried, outages)
     # `rejects` are the lines that could not be read, and `unapplied` those that failed to apply.
     rejects_by_line = {(reject.file, reject.line): reject for reject in (*rejects, *unapplied)}
@@ -852,16 +836,14 @@ def _read_definitions(statements: Iterable[ScriptStatement]) -> list[FileReading
     defining = (statement for statement in statements if not statement.operates_channel)
     readings = []
     for (file, qmgr), group in groupby(defining, key=attrgetter("file", "qmgr")):
-        section = Section(qmgr, "", tuple(map(_as_script_command, group)))
+        events = tuple(
+            ScriptCommand(each.line, each.text, each.action.partition(" ")[0], cut=each.is_cut)
+            for each in group
+        )
+        section = Section(qmgr, "", events)
         states, rejects = apply_sections([section], file)
         readings.append(FileReading(file, tuple(states), tuple(rejects)))
     return readings
-
-
-def _as_script_command(statement: ScriptStatement) -> ScriptCommand:
-    """Convert a statement to the form in which ingest's parser passes on a command."""
-    verb, _, _ = statement.action.partition(" ")
-    return ScriptCommand(statement.line, statement.text, verb, cut=statement.is_cut)
 
 
 def _channel_commands(statements: Iterable[ScriptStatement]) -> Iterator[ChannelCommand]:

@@ -1,7 +1,6 @@
 """Apply a change to each snapshot between its start and its end.
 
-A stage is one snapshot of the period, held in memory (`series.Stage`). A change fits a stage if MQ
-would accept its commands there.
+A change fits a stage if MQ would accept its commands there.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,7 +20,6 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.routing.plans.snapshot_paths import StatusChange, with_changes
 from clwl_spark.rows import group_by
-from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.tables import CHANNEL_STATUS, STATUS_TABLES
 from clwl_spark.tables import columns as c
@@ -95,8 +93,11 @@ class TimedChange:
             return stage, None
         if must_fit:
             _require_accepted(stage, run)
-
-        tables = _edited_tables(original, sides.changed, run)
+        edited = sides.changed
+        if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
+            # The captured status would keep each channel on its old transmission queue.
+            edited = after_restart(Network(edited), Network(original))
+        tables = {edit.table: edited.select(edit.table) for edit in edited.edits()}
         changed = replace(stage.with_tables(tables), ended=sides.down)
         # An Operation stops or starts a channel or a queue manager.
         involves_status = (
@@ -105,13 +106,6 @@ class TimedChange:
             or any(statement.operates_channel for statement in run.statements)
         )
         return changed, None if involves_status else tables
-
-
-def _edited_tables(original: Snapshot, changed: Snapshot, run: ScriptRun) -> dict[str, pa.Table]:
-    if any(statement.keywords & _SELECTS_XMITQ for statement in run.statements):
-        # The captured status would keep each channel on its old transmission queue.
-        changed = after_restart(Network(changed), Network(original))
-    return {edit.table: changed.select(edit.table) for edit in changed.edits()}
 
 
 def _require_accepted(stage: Stage, run: ScriptRun) -> None:

@@ -1,8 +1,4 @@
-"""Replay a period without and with a change.
-
-A side is one replay of the period: before or after the change. A stage is one of its snapshots, and
-a capture is a stage that was read from MQ rather than derived from events.
-"""
+"""Replay a period without and with a change."""
 
 import time
 from collections.abc import Sequence

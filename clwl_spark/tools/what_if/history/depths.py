@@ -1,8 +1,6 @@
 """How deep the transmission queues of a replay get.
 
-A stage is one snapshot of the replay, and a capture is a stage that was read from MQ. A
-`ChannelHistory` identifies a snapshot by its position in time order. Times are in microseconds, and
-END is the end of time.
+A `ChannelHistory` identifies a snapshot by its position in time order.
 """
 
 import math
@@ -126,42 +124,32 @@ def measure_queues(
     queues = []
     for queue in sorted({*stays, *unlimited}):
         backlog = _backlogs_during(unlimited.get(queue) or stays[queue], times)
-        if backlog:
-            full_at = _first_full(stays.get(queue, ()), backlog)
-            queues.append(_measure_queue(history, queue, backlog, full_at))
+        if not backlog:
+            continue
+        # Find when the queue first has no room for a message during the backlog.
+        start = min(stay.since for stay in backlog)
+        departures = {stay.until for stay in backlog}
+        end = max(departures)
+        full = (
+            stay.since
+            for stay in stays.get(queue, ())
+            if (stay.is_refused or stay.is_over_limit) and start <= stay.since <= end
+        )
+        full_at = min(full, default=None)
+
+        # A queue is deepest just before some messages leave it.
+        needed, deepest_at = max(
+            (_total_depth(history, queue, backlog, at), at) for at in departures
+        )
+        # MAXDEPTH can change, so report the one in force when the queue fills, or else when it
+        # reaches its greatest depth.
+        last_arrival = max(
+            (stay.since for stay in backlog if stay.since < deepest_at), default=start
+        )
+        limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
+        maxdepth = None if limit == math.inf else int(limit)
+        queues.append(QueueDepth(*queue, maxdepth, full_at, needed))
     return sorted(queues, key=lambda depth: (depth.full_at or END, -depth.needed))
-
-
-def _first_full(stays: Sequence[Stay], backlog: Sequence[Stay]) -> int | None:
-    """Return when a queue first has no room for a message during a backlog; None if never.
-
-    `backlog` gives the period to look at, and `stays` are all of that queue's stays.
-    """
-    start = min(stay.since for stay in backlog)
-    end = max(stay.until for stay in backlog)
-    full = (
-        stay.since
-        for stay in stays
-        if (stay.is_refused or stay.is_over_limit) and start <= stay.since <= end
-    )
-    return min(full, default=None)
-
-
-def _measure_queue(
-    history: ChannelHistory, queue: tuple[str, str], backlog: Sequence[Stay], full_at: int | None
-) -> QueueDepth:
-    """Return the greatest depth that a backlog gives a queue, and the queue's MAXDEPTH."""
-    # A queue is deepest just before some messages leave it.
-    departures = {stay.until for stay in backlog}
-    needed, deepest_at = max((_total_depth(history, queue, backlog, at), at) for at in departures)
-
-    # MAXDEPTH can change, so report the one in force when the queue fills, or else when it
-    # reaches its greatest depth.
-    arrivals = [stay.since for stay in backlog]
-    last_arrival = max((time for time in arrivals if time < deepest_at), default=min(arrivals))
-    limit = history.capacity(*queue, history.in_force(full_at or last_arrival)).limit
-    maxdepth = None if limit == math.inf else int(limit)
-    return QueueDepth(*queue, maxdepth, full_at, needed)
 
 
 def _backlogs_during(stays: Sequence[Stay], times: TimeRanges) -> list[Stay]:

@@ -1,8 +1,4 @@
-"""Find the reasons to distrust a replay: those of the real period, and those of the simulation.
-
-A side is one replay of the period: `before` is without the change, and `after` is with it. A stay
-is a group of messages that wait together on a transmission queue.
-"""
+"""Find the reasons to distrust a replay: those of the real period, and those of the simulation."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,8 +1,4 @@
-"""Decide when a change applies, and which puts and snapshots a period's result depends on.
-
-Times are in microseconds. FIRST is the beginning of time and END is its end, so they stand for an
-open range. A capture is a snapshot that was read from MQ rather than derived from events.
-"""
+"""Decide when a change applies, and which puts and snapshots a period's result depends on."""
 
 from dataclasses import dataclass, replace
 from typing import Final
@@ -112,8 +108,13 @@ def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) 
     known_until = _waits_known_until(lake)
     since = _quiet_midnight(lake, min(first_put, changed.start, known_until))
 
-    is_end_known = last_put < known_until and period.end < END
-    until = _settled_at(lake, last_put, period, changed) if is_end_known else END
+    until = END
+    if last_put < known_until and period.end < END:
+        # By then the period is over, its waiting messages have left, and a temporary change has
+        # ended.
+        last_release = pc.max(unsettled_waits(lake, last_put, period.end)[LEFT_AT]).as_py()
+        change_end = changed.end if changed.end < END else FIRST
+        until = max(period.end, last_release or FIRST, change_end)
 
     # Only a snapshot that is derived from events has `changed_tables`.
     captures = [head.valid_from or 0 for head in catalog.valid if head.changed_tables is None]
@@ -128,16 +129,6 @@ def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) 
         until = last
     snapshots = [head for head in catalog.valid if first <= (head.valid_from or 0) <= last]
     return Extent(period, TimeRanges.of([(since, until)]), changed, snapshots)
-
-
-def _settled_at(lake: Lake, last_put: int, period: TimeRanges, changed: TimeRanges) -> int:
-    """Return the time at which a replay can stop without missing an effect on the period.
-
-    By then the period is over, its waiting messages have left, and a temporary change has ended.
-    """
-    last_release = pc.max(unsettled_waits(lake, last_put, period.end)[LEFT_AT]).as_py()
-    change_end = changed.end if changed.end < END else FIRST
-    return max(period.end, last_release or FIRST, change_end)
 
 
 def _waits_known_until(lake: Lake) -> int:

@@ -1,7 +1,4 @@
-"""The result of `what-if --method history` for a terminal.
-
-The period is replayed twice: without the change, and with it.
-"""
+"""The result of `what-if --method history` for a terminal."""
 
 from collections.abc import Iterator
 from typing import Final

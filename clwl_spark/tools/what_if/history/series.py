@@ -1,7 +1,7 @@
 """A period's snapshots in memory, in a form that can be edited and then read like a lake's.
 
-A stage is one of these snapshots. CONTENT names the tables whose rows belong to a snapshot, such as
-its queues, channels and status. Every stage has all of them.
+CONTENT names the tables whose rows belong to a snapshot, such as its queues, channels and status.
+Every stage has all of them.
 """
 
 from bisect import bisect_right
@@ -95,7 +95,13 @@ def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]
         # A patch can build on the previous stage only if that is its base. Otherwise read it whole.
         follows_base = bool(stages) and stages[-1].name == head.base
         if name in changes and follows_base:
-            tables = _tables_after_patch(lake, stages[-1], name, changes[name])
+            # Apply its status changes to the base, and read its other changed tables whole.
+            tables = dict(stages[-1].tables)
+            for table, table_changes in changes[name].items():
+                if table in STATUS_TABLES:
+                    tables[table] = with_changes(tables[table], table_changes, name)
+                else:
+                    tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
         else:
             tables = {table: lake.in_memory(table, c.SNAPSHOT_ID, [name]) for table in CONTENT}
         stages.append(Stage(head, tables))
@@ -114,19 +120,6 @@ def _read_patch_changes(
         change = StatusChange(table, row, is_removed=stored[ROW_VALUES] is None)
         changes[stored[c.SNAPSHOT_ID]][table].append(change)
     return changes
-
-
-def _tables_after_patch(
-    lake: TableSource, base: Stage, name: str, changes: Mapping[str, list[StatusChange]]
-) -> dict[str, pa.Table]:
-    """Apply a patch's status changes to its base, and read its other changed tables whole."""
-    tables = dict(base.tables)
-    for table, table_changes in changes.items():
-        if table in STATUS_TABLES:
-            tables[table] = with_changes(tables[table], table_changes, name)
-        else:
-            tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
-    return tables
 
 
 @dataclass(frozen=True)

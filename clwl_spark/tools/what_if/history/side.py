@@ -1,11 +1,6 @@
 """Route, release and count a period's messages under one series of snapshots, without storing.
 
-To release is to follow the messages that wait for a channel until they are sent, reallocated or
-refused. A message's part says whether it was put before, within or after the period
-(`Extent.part`).
-
-A stage is one of the snapshots. A message that waits is held, and a stay is a group of messages
-that wait together on a transmission queue.
+A message's part says whether it was put before, within or after the period (`Extent.part`).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -113,20 +108,16 @@ class Side:
         self.channels = ChannelHistory(series, self._rule_set)
 
         self._route(replayer)
-        self._release_waiting()
 
-    def _release_waiting(self) -> None:
         self._planned = self._plan_release()
         self._held: _Held | None = None
         self.stays: Stays = {}
-        if self._planned is None:
-            return
-
-        self._held = self._release(self._planned)
-        paths, counts = self._held
-        self.stays = list_stays(self.channels, paths, counts)
-        self._add_endings([ending for path in paths for ending in path[ENDINGS]])
-        self._set_rows(HELD_PATHS.name, paths)
+        if self._planned:
+            self._held = self._release(self._planned)
+            paths, counts = self._held
+            self.stays = list_stays(self.channels, paths, counts)
+            self._add_endings([ending for path in paths for ending in path[ENDINGS]])
+            self._set_rows(HELD_PATHS.name, paths)
 
     @property
     def undated_outages(self) -> list[tuple[Link, int]]:
