@@ -77,7 +77,10 @@ def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
     # A nonzero error means that no weights give exactly the wanted shares.
     if advice.error:
         yield _closest_weights_note(advice)
-    yield from ("", _advised_weights_table(advice))
+    figures = itemgetter(c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT, "advised", "step")
+    rows = [[*map(str, figures(row))] for row in advice.weights]
+    headings = ("queue manager", "channel", "now", "CLWLWGHT", "step")
+    yield from ("", Listing(headings, rows, {"now", "CLWLWGHT", "step"}))
     yield from ("", *(advice.commands or ["No changes are needed"]))
     yield from _side_effect_parts(advice)
 
@@ -91,17 +94,6 @@ def _advised_shares_table(advice: Advice) -> Listing:
         percentages = [f"{row[name]:.2%}" for name in ("wanted", "before", "after", *replayed)]
         rows.append((row[c.DEST_QMGR], *percentages))
     return Listing(("queue manager", *headings), rows, headings)
-
-
-def _advised_weights_table(advice: Advice) -> Listing:
-    """Return a table of each channel's current and advised CLWLWGHT.
-
-    `step` is the whole part of 1000 / CLWLWGHT, which is what MQ really balances by.
-    """
-    figures = itemgetter(c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT, "advised", "step")
-    rows = [[*map(str, figures(row))] for row in advice.weights]
-    headings = ("queue manager", "channel", "now", "CLWLWGHT", "step")
-    return Listing(headings, rows, {"now", "CLWLWGHT", "step"})
 
 
 def _side_effect_parts(advice: Advice) -> Iterator[RenderableType]:

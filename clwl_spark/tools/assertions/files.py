@@ -3,7 +3,7 @@
 All scalars are read as strings, so a name such as `2085` or `off` keeps its spelling.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple
@@ -176,9 +176,15 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
     Raises:
         AssertionFilesError: a file is unreadable, empty or invalid, or repeats a name.
     """
+    files: list[Path] = []
+    for path in paths:
+        inside = path.iterdir() if path.is_dir() else ()
+        # A folder without YAML files stays in the list, so that it is reported as unreadable.
+        files += sorted(file for file in inside if file.suffix.lower() in _SUFFIXES) or [path]
+
     problems: list[FileProblem] = []
     assertions: list[Assertion] = []
-    for path in _expand_folders(paths):
+    for path in dict.fromkeys(files):
         try:
             text = read_small_text(path)
         except OSError as error:
@@ -189,20 +195,6 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
     if problems:
         raise AssertionFilesError(problems)
     return tuple(assertions)
-
-
-def _expand_folders(paths: Iterable[Path]) -> dict[Path, None]:
-    """Return the paths with each folder replaced by its YAML files, in order and without repeats.
-
-    The result is a dict used as an ordered set. A folder without YAML files stays in it, so that
-    the caller reports it as unreadable.
-    """
-    files: dict[Path, None] = {}
-    for path in paths:
-        inside = path.iterdir() if path.is_dir() else ()
-        yaml_files = sorted(file for file in inside if file.suffix.lower() in _SUFFIXES) or [path]
-        files |= dict.fromkeys(yaml_files)
-    return files
 
 
 def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assertion]:

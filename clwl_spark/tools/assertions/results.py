@@ -188,11 +188,6 @@ def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) ->
     is_error = result.verdict == AssertionVerdict.ERROR
     tag, kind = ("error", "error") if is_error else ("failure", "assertion")
     element = ET.SubElement(case, tag, {"message": _xml_safe(result.said), "type": kind})
-    element.text = _xml_safe(_failure_details(result))
-
-
-def _failure_details(result: AssertionResult) -> str:
-    assertion = result.assertion
     lines = [
         f"{assertion.file}:{assertion.line}",
         f"expected:  {statement_text(assertion.statement)}",
@@ -201,7 +196,7 @@ def _failure_details(result: AssertionResult) -> str:
     listed, more = result.case_lines(_MAX_LISTED_CASES)
     lines += [f"found:     {result.said}", *listed]
     lines += [f"and {counted(more, 'more case')}"] if more else []
-    return "\n".join(lines)
+    element.text = _xml_safe("\n".join(lines))
 
 
 def _xml_safe(text: str) -> str:

@@ -15,7 +15,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.splits import FINAL_QMGR, ShareVerdict, Split, arrival_shares, as_shares
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.vocabulary import Bind, DefBind
 from clwl_spark.routing.arrow_rows import as_tuples
@@ -192,23 +191,17 @@ class Gateways:
 
         requests = read_requests(self._lake, counted[c.PLAN_ID].unique().to_pylist())
         for snapshot in among(self._snapshots, by_snapshot):
-            self._follow_in_snapshot(snapshot, by_snapshot[snapshot], requests)
-
-    def _follow_in_snapshot(
-        self, snapshot: str, kinds: _EndsByKind, requests: Mapping[int, Request]
-    ) -> None:
-        """Add one snapshot's kinds of message, except publications. `requests` is by plan_id."""
-        puts = {
-            kind: Put.of(requests[kind.plan_id], kind.bind or Bind.AS_Q_DEF.value)
-            for kind in sorted(kinds)
-            if kind.plan_id in requests
-        }
-        flows = self._paths_of(snapshot).flows(puts.values())
-        for kind, put in puts.items():
-            if not flows[put].is_publication:
-                kind_row = dict(zip(KIND, (snapshot, *kind), strict=True))
-                weights = as_shares(arrival_shares(flows[put]))
-                self._add(put, kind_row, weights, kinds[kind])
+            kinds = by_snapshot[snapshot]
+            puts = {
+                kind: Put.of(requests[kind.plan_id], kind.bind or Bind.AS_Q_DEF.value)
+                for kind in sorted(kinds)
+                if kind.plan_id in requests
+            }
+            flows = self._paths_of(snapshot).flows(puts.values())
+            for kind, put in puts.items():
+                if not flows[put].is_publication:
+                    kind_row = dict(zip(KIND, (snapshot, *kind), strict=True))
+                    self._add(put, kind_row, as_shares(arrival_shares(flows[put])), kinds[kind])
 
     def _add(self, put: Put, kind: Row, weights: dict[str, float], routed: Counter[str]) -> None:
         """Add one kind of message to the split at the end of its path, and note its visits.

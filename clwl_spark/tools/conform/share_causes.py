@@ -39,7 +39,16 @@ def ruled_out_causes(lake: Lake, pairs: DataFrame, split: Split) -> set[str]:
     # The checks below need enough turns of each host, and exactly one channel to each.
     if split.is_end or is_rare or len(split.channels) != len(split.weights):
         return set()
-    choices = _choices_of(pairs, split)
+
+    # Select the split's successful choices. A record without a channel gets that of its host.
+    dest = F.col(SEEN[c.DEST_QMGR])
+    implied = (F.when(dest == route.dest_qmgr, route.channel) for route in split.channels)
+    choices = (
+        pairs.where((F.col(c.QMGR) == split.put.qmgr) & F.col(WHY_NOT).isNull())
+        .where(F.coalesce(SEEN[c.REASON], F.lit(0)) == 0)
+        .withColumn(c.CHANNEL, F.coalesce(F.col(SEEN[c.CHANNEL]), *implied))
+        .where(F.col(IS_CHOICE) & F.col(c.PLAN_ID).isin(split.plan_ids))
+    )
     causes = set()
     # Regular turns show that no host was unavailable for a while.
     if _is_steady(choices, split):
@@ -54,19 +63,6 @@ def ruled_out_causes(lake: Lake, pairs: DataFrame, split: Split) -> set[str]:
     if not split.is_skewed and _is_all_traffic(lake, choices, split):
         causes.add("OTHER_PUTTERS")
     return causes
-
-
-def _choices_of(pairs: DataFrame, split: Split) -> DataFrame:
-    """Return a split's successful choices. A record without a channel gets that of its host."""
-    dest = F.col(SEEN[c.DEST_QMGR])
-    channel = F.col(SEEN[c.CHANNEL])
-    implied = (F.when(dest == route.dest_qmgr, route.channel) for route in split.channels)
-    sent = (
-        pairs.where((F.col(c.QMGR) == split.put.qmgr) & F.col(WHY_NOT).isNull())
-        .where(F.coalesce(SEEN[c.REASON], F.lit(0)) == 0)
-        .withColumn(c.CHANNEL, F.coalesce(channel, *implied))
-    )
-    return sent.where(F.col(IS_CHOICE) & F.col(c.PLAN_ID).isin(split.plan_ids))
 
 
 def _is_steady(choices: DataFrame, split: Split) -> bool:

@@ -58,7 +58,13 @@ def with_start(
 
     `by_factor` means that MQ balances by the factors even if all weights are the default.
     """
-    weights_by_plan = _weights_by_plan(plans, disagreement.qmgr)
+    # Each route's CLWLWGHT, for the sender's plans that have a weighted remote route.
+    weights_by_plan = {
+        plan_id: {(row[c.DEST_QMGR], row[c.CHANNEL]): row[c.CLWLWGHT] for row in plan.routes}
+        for plan_id, plan in plans.items()
+        if plan.put.qmgr == disagreement.qmgr
+        and any(row[c.CLWLWGHT] and not row[c.IS_LOCAL] for row in plan.routes)
+    }
     records = [record for record in records if record[c.PLAN_ID] in weights_by_plan]
     choices: list[_Choice] = []
     for record in records:
@@ -81,18 +87,6 @@ def with_start(
         return disagreement
     cause = "HISTORY_BEFORE_TRACE"
     return replace(disagreement, cause=cause, why=CAUSES[cause], fits=total, of=total, start=start)
-
-
-def _weights_by_plan(plans: Mapping[int, Plan], qmgr: str) -> dict[int, dict[_Channel, int]]:
-    """Return each route's CLWLWGHT, for a sender's plans that have a weighted remote route."""
-    weights = {}
-    for plan_id, plan in plans.items():
-        is_balanced = any(route[c.CLWLWGHT] and not route[c.IS_LOCAL] for route in plan.routes)
-        if plan.put.qmgr == qmgr and is_balanced:
-            weights[plan_id] = {
-                (route[c.DEST_QMGR], route[c.CHANNEL]): route[c.CLWLWGHT] for route in plan.routes
-            }
-    return weights
 
 
 def _chosen_channel(record: Row, plan: Plan) -> _Channel | None:

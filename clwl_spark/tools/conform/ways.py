@@ -7,7 +7,6 @@ from clwl_spark.mq.algorithm.shares import Route
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.choice.recorded import RecordedPut
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.flow_hops import Transfer
 from clwl_spark.routing.paths.model import MAX_HOPS, Put
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.tables import columns as c
@@ -73,29 +72,22 @@ def _follow(paths: Paths, puts: tuple[Put, ...], so_far: Way, ways: Ways) -> Non
 
     for transfer in flow_hop.transfers:
         way = (*so_far, RecordedPut(put.qmgr, chosen_host(transfer), ""))
-        if not transfer.next_hop:
-            _end_way(way, transfer, ways)
-        elif transfer.next_hop not in puts and len(puts) < MAX_HOPS:
-            _follow(paths, (*puts, transfer.next_hop), way, ways)
+        ending = transfer.ending
+        if transfer.next_hop:
+            if transfer.next_hop not in puts and len(puts) < MAX_HOPS:
+                _follow(paths, (*puts, transfer.next_hop), way, ways)
+        elif transfer.crossing:
+            # The message takes a channel, so the way ends at the other end of that channel.
+            ways.by_end[transfer.crossing.link.dest].add(way)
+            ways.has_open_end |= bool(ending and ending.is_unknown)
+        elif so_far:
+            # A forwarded message is delivered here, or fails here.
+            ways.by_end[put.qmgr].add(so_far)
+        elif ending and ending.disposition != Disposition.REFUSED:
+            # A put that is refused to the application ends nowhere.
+            ways.by_end[put.qmgr].add(way)
 
     # CLWLMRUC leaves these valid hosts without a transfer, although MQ may use them.
     for host in valid_hosts(hop) - set(map(chosen_host, flow_hop.transfers)):
         ways.by_end[host].add((*so_far, RecordedPut(put.qmgr, host, "")))
         ways.has_idle_routes = True
-
-
-def _end_way(way: Way, transfer: Transfer, ways: Ways) -> None:
-    """Add a way to `ways`, given the transfer out of its last put, after which no put follows."""
-    qmgr = way[-1].qmgr
-    earlier_puts = way[:-1]
-    ending = transfer.ending
-    if transfer.crossing:
-        # The message takes a channel, so the way ends at the other end of that channel.
-        ways.by_end[transfer.crossing.link.dest].add(way)
-        ways.has_open_end |= bool(ending and ending.is_unknown)
-    elif earlier_puts:
-        # A forwarded message is delivered here, or fails here.
-        ways.by_end[qmgr].add(earlier_puts)
-    elif ending and ending.disposition != Disposition.REFUSED:
-        # A put that is refused to the application ends nowhere.
-        ways.by_end[qmgr].add(way)

@@ -42,7 +42,6 @@ from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact
-from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import ARRIVED, Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.rows import Row
@@ -60,7 +59,7 @@ from clwl_spark.tools.diagnose.stored_split import (
     stored_split,
 )
 from clwl_spark.tools.shared.fixes import paths_after_commands
-from clwl_spark.tools.shared.host_shares import HostShares, ShareReason
+from clwl_spark.tools.shared.host_shares import ShareReason
 from clwl_spark.tools.shared.replayer import Replayer
 
 _MAX_MESSAGES: Final = 100_000
@@ -149,8 +148,18 @@ def with_traffic(paths: Paths, split: PutSplit, traffic: Traffic) -> tuple[PutSp
 
     # Prefer the lake's stored results. The simulation runs only when its rows are first used.
     simulation = _Simulation(paths, put, choosing, traffic)
-    stored, arrivals = _stored_arrivals(traffic.lake, split.shares, flow, choosing)
-    if stored is None:
+    stored = None
+    if traffic.lake and split.shares:
+        stored = stored_split(traffic.lake, split.shares, flow, choosing)
+    # If the lake was routed without --hops, it has only the first hop. That is enough if each
+    # message ends on the host that its sender chose.
+    ends_at_first_choice = first_hop_decides(flow, choosing)
+    if stored and (
+        ends_at_first_choice or not any(row.unknown and row.hop == 1 for row in stored.rows)
+    ):
+        arrivals = stored.arrivals(with_unknown=ends_at_first_choice)
+    else:
+        stored = None
         arrivals = _arrivals(simulation.rows)
     if not arrivals:
         return split, []
@@ -243,25 +252,6 @@ class _SkewAnalysis:
         )
         if ends.verdict == ShareVerdict.DIFFERS:
             self.findings.append(_recorded_split_finding(ends))
-
-
-def _stored_arrivals(
-    lake: Lake | None, shares: HostShares | None, flow: Flow, choosing: Sequence[Hop]
-) -> tuple[StoredSplit | None, Counter[str]]:
-    """Return the put's split as the lake has stored it, and its arrivals by queue manager.
-
-    If the lake does not show where the messages ended, the result is None and an empty counter. The
-    caller then simulates them.
-    """
-    stored = stored_split(lake, shares, flow, choosing) if lake and shares else None
-    if stored is None:
-        return None, Counter()
-    # If the lake was routed without --hops, it has only the first hop. That is enough if each
-    # message ends on the host that its sender chose.
-    ends_at_first_choice = first_hop_decides(flow, choosing)
-    if not ends_at_first_choice and any(row.unknown and row.hop == 1 for row in stored.rows):
-        return None, Counter()
-    return stored, stored.arrivals(with_unknown=ends_at_first_choice)
 
 
 def is_put(put: Put) -> Column:

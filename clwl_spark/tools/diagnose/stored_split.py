@@ -1,7 +1,6 @@
 """Take one put's real split, and a host that was catching up, from the view `host_shares`.
 
-A *stretch* is a period in which a hop had the same routes, with one row for each host. `choosing`
-has the hops of the put that have more than one host.
+`choosing` has the hops of the put that have more than one host.
 
 Source: SEMANTICS 5 and C1. A balancing history outlasts a change to a queue, so the past cannot be
 routed again from an empty one.

@@ -434,9 +434,14 @@ def objects_on_paths(
     routes = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
     routes |= {*other_routes, *((link.dest, link.channel) for link in links)}
     subscriptions: frozenset[tuple[str, str]] = frozenset()
-    if any(change[TABLE] == SUBSCRIPTIONS.name for change in changes):
-        strings = {string for hop in hops if (string := topic_string(hop.plan)) is not None}
-        subscriptions = _matching_subscriptions(topology, strings)
+    strings = {string for hop in hops if (string := topic_string(hop.plan)) is not None}
+    if strings and any(change[TABLE] == SUBSCRIPTIONS.name for change in changes):
+        subs = topology.subscriptions
+        patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
+        rows = [(string,) for string in sorted(strings)]
+        published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
+        matches = join_subscriptions(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
+        subscriptions = frozenset((qmgr, name) for qmgr, name in matches.distinct().collect())
     xmitqs = {link.xmitq for link in links}
     return PathObjects(
         qmgrs=frozenset({hop.place.qmgr for hop in hops} | {qmgr for qmgr, _ in routes}),
@@ -486,19 +491,6 @@ def _resolved_names(hop: Hop) -> Iterator[str]:
     for step in hop.plan[c.RESOLUTION_PATH] or ():
         yield from step.split("@")
     yield from (candidate[c.DEST_OBJECT] for candidate in hop.candidates)
-
-
-def _matching_subscriptions(
-    topology: TopologyFrames, strings: Collection[str]
-) -> frozenset[tuple[str, str]]:
-    if not strings:
-        return frozenset()
-    subs = topology.subscriptions
-    patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
-    rows = [(string,) for string in sorted(strings)]
-    published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
-    matches = join_subscriptions(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
-    return frozenset((row[c.QMGR], row[c.SUB_NAME]) for row in matches.distinct().collect())
 
 
 def put_disabled_queue_types(

@@ -55,7 +55,14 @@ def change_history(
         return ChangeHistory()
     *earlier, last = between
     patches = [ref.snapshot_id for ref in earlier if ref.continues]
-    touching = _patches_touching(lake, patches, channels)
+    touching = set()
+    if patches:
+        for change in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
+            changed = parse_changed_row(
+                TABLES[change[c.TABLE]], change[ROW_KEY], change[ROW_VALUES]
+            )
+            if changed[c.CHANNEL] in channels:
+                touching.add(change[c.SNAPSHOT_ID])
     relevant = [ref for ref in earlier if not ref.continues or ref.snapshot_id in touching]
     # The last snapshot is always compared. A skipped one's changes appear under the next that is.
     by_preference = sorted(relevant, key=lambda ref: ref.snapshot_id not in preferred)
@@ -72,18 +79,6 @@ def change_history(
         when = format_micros(new.valid_from)
         changes += [{**row, c.SNAPSHOT_ID: new.snapshot_id, CHANGED_AT: when} for row in kept]
     return ChangeHistory(changes, routine, len(relevant) - len(selected))
-
-
-def _patches_touching(lake: Lake, patches: Sequence[str], channels: Collection[str]) -> set[str]:
-    """Return those of a timeline's patches that change the status of one of some channels."""
-    if not patches:
-        return set()
-    touching = set()
-    for change in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches).to_pylist():
-        row = parse_changed_row(TABLES[change[c.TABLE]], change[ROW_KEY], change[ROW_VALUES])
-        if row[c.CHANNEL] in channels:
-            touching.add(change[c.SNAPSHOT_ID])
-    return touching
 
 
 def _without_routine(rows: Sequence[Change]) -> list[Change]:

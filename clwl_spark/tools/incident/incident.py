@@ -236,25 +236,16 @@ def simulate_advice(
     except ClwlError as error:
         return FixCheck.failed(mqsc, error), []
     flows = fixed.flows(change.put for change in comparison.changes)
-    warnings = _still_lost_warnings(fixed, network.snapshot_id, restorable)
-    return FixCheck(mqsc, worst_assessment(flows.values())), warnings
-
-
-def _still_lost_warnings(
-    fixed: Paths, snapshot_id: str, lost: Sequence[tuple[IncidentPut, IncidentWay]]
-) -> list[str]:
-    """Warn about each lost route that is still eliminated once the advised commands have run."""
     warnings = []
-    for put, way in lost:
+    for put, way in restorable:
         names = (put.qmgr, put.object_type, put.object_name, put.object_qmgr, put.via)
-        (plan,) = fixed.plans_of([Request(snapshot_id, *names)]).values()
-        routes = {route_key(row) for row in plan.routes}
-        if (way.dest_qmgr, way.channel) not in routes:
+        (plan,) = fixed.plans_of([Request(network.snapshot_id, *names)]).values()
+        if (way.dest_qmgr, way.channel) not in {route_key(row) for row in plan.routes}:
             warnings.append(
                 f"the suggested MQSC is not enough to restore the route from {put.qmgr} to "
                 f"{way.dest_qmgr}: another rule eliminates it too. See what changed on it"
             )
-    return list(dict.fromkeys(warnings))
+    return FixCheck(mqsc, worst_assessment(flows.values())), list(dict.fromkeys(warnings))
 
 
 _STATUS_RULES: Final = range(8, 12)

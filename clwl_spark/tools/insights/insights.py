@@ -346,7 +346,15 @@ def _attribute_effects(decisions: _Decisions, attributes: SetAttributes) -> list
 
 def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
     """Yield the puts of the busiest queue managers that MQ 7 and MQ 9 balance differently."""
-    for qmgr, requests in _balanced_by_busiest_senders(decisions).items():
+    totals: dict[str, float] = defaultdict(float)
+    balanced: dict[str, list[Request]] = defaultdict(list)
+    for request, decision in decisions.items():
+        totals[request.qmgr] += decision.messages
+        if decision.routes:
+            balanced[request.qmgr].append(request)
+
+    for qmgr in sorted(totals, key=lambda qmgr: (-totals[qmgr], qmgr))[:BALANCING_SENDERS]:
+        requests = sorted(balanced[qmgr], key=lambda request: request.in_order)
         streams = [
             RequestStream(decisions[request].routes, max(round(decisions[request].messages), 1))
             for request in requests
@@ -356,17 +364,6 @@ def _balancing_moves(decisions: _Decisions, paths: Paths) -> Iterator[Row]:
             request = requests[index]
             messages = decisions[request].messages
             yield _row(request, messages) | {"moved": moved * messages, "is_exact": is_exact}
-
-
-def _balanced_by_busiest_senders(decisions: _Decisions) -> dict[str, list[Request]]:
-    totals: dict[str, float] = defaultdict(float)
-    balanced: dict[str, list[Request]] = defaultdict(list)
-    for request, decision in decisions.items():
-        totals[request.qmgr] += decision.messages
-        if decision.routes:
-            balanced[request.qmgr].append(request)
-    busiest = sorted(totals, key=lambda qmgr: (-totals[qmgr], qmgr))[:BALANCING_SENDERS]
-    return {qmgr: sorted(balanced[qmgr], key=lambda request: request.in_order) for qmgr in busiest}
 
 
 def _row(request: Request, messages: float, names: Sequence[str] = _NAMES) -> Row:

@@ -171,7 +171,15 @@ class Simulation:
 
         self.routes = len(all_routes)
         self.route_start = np.concatenate([[0], np.cumsum(sizes)]).astype(np.int32)
-        self._history = _empty_history(len(self._keys))
+        nothing = np.zeros(0, dtype=np.int64)
+        self._history = History(
+            np.zeros(1, dtype=np.int64),  # The number of choices made.
+            np.zeros((len(self._keys), 2), dtype=np.int64),  # Each sequence number and factor.
+            np.zeros(1, dtype=np.int64),  # The position of the only snapshot.
+            np.zeros(1, dtype=np.bool_),  # That snapshot has no reset pending.
+            nothing,  # There are no bindings, and so no bound routes or times.
+            nothing,
+        )
         self._choices = Choices(
             choice_start=np.arange(len(streams) + 1, dtype=np.int32),
             route_start=self.route_start,
@@ -246,19 +254,6 @@ class _PeriodicSimulation(Simulation):
             key += order.tolist() + capped_gaps.tolist()
             gaps.append(np.where(factor_gaps > self._farthest, factor_gaps, 0))
         return tuple(key), np.concatenate(gaps)
-
-
-def _empty_history(channels: int) -> History:
-    """Return the kernel's history for one queue manager that has made no choice yet."""
-    nothing = np.zeros(0, dtype=np.int64)
-    return History(
-        np.zeros(1, dtype=np.int64),  # The number of choices made.
-        np.zeros((channels, 2), dtype=np.int64),  # Each channel's sequence number and factor.
-        np.zeros(1, dtype=np.int64),  # The position of the only snapshot.
-        np.zeros(1, dtype=np.bool_),  # That snapshot has no reset pending.
-        nothing,  # There are no bindings, and so no bound routes or times.
-        nothing,
-    )
 
 
 def _competing_by_factor(

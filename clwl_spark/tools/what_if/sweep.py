@@ -227,7 +227,13 @@ class FirstHopCosts:
         The statuses cover all of the group's channels that the outage makes worse. `has_exit` means
         that a workload exit is in use, so that any candidate's status can matter.
         """
-        uses = _uses_by_channel(groups, has_exit=has_exit)
+        uses = defaultdict(list)
+        for index, group in enumerate(groups):
+            for row in group.plan.candidates:
+                if not row[c.IS_LOCAL]:
+                    matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
+                    use = _ChannelUse(index, row[c.STATUS_TIER], matters)
+                    uses[row[c.DEST_QMGR], row[c.CHANNEL]].append(use)
         for case, hits in self._hits.items():
             statuses: dict[int, dict[tuple[str, str], str]] = defaultdict(dict)
             affected = set()
@@ -265,25 +271,6 @@ class FirstHopCosts:
         cost.requests_hit += requests * (moved + waiting + failing > _TOLERANCE)
         is_stranded = _all_wait(after.values()) and not _all_wait(before.values())
         cost.requests_stranded += requests * is_stranded
-
-
-def _uses_by_channel(
-    groups: Sequence[_RequestGroup], *, has_exit: bool
-) -> dict[tuple[str, str], list[_ChannelUse]]:
-    """Return the groups of puts that have each channel as a candidate, by (destination, channel).
-
-    This shows which groups to plan again when a channel fails. A use does not matter if the
-    candidate has already lost in a way that a worse status cannot change. With a workload exit
-    (`has_exit`), every use matters.
-    """
-    uses = defaultdict(list)
-    for index, group in enumerate(groups):
-        for row in group.plan.candidates:
-            if not row[c.IS_LOCAL]:
-                matters = has_exit or row[c.ELIMINATED_BY] in _IN_PLAY
-                use = _ChannelUse(index, row[c.STATUS_TIER], matters)
-                uses[row[c.DEST_QMGR], row[c.CHANNEL]].append(use)
-    return uses
 
 
 def _changed_shares(

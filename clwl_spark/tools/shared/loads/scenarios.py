@@ -192,14 +192,6 @@ class Loads:
         used = self._loaded(np.count_nonzero(by_node, axis=1) > 0)
         return {key: by_node[self._flows.nodes.numbers[key]] for key in used}
 
-    @cached_property
-    def queues(self) -> dict[QueueOn, ByHour]:
-        return {key: count for key, count in self.messages.items() if isinstance(key, QueueOn)}
-
-    @cached_property
-    def channels(self) -> dict[ChannelFrom, ByHour]:
-        return {key: count for key, count in self.messages.items() if isinstance(key, ChannelFrom)}
-
     @property
     def altered(self) -> list[Loaded]:
         """The queues and channels whose messages the failure may have changed."""

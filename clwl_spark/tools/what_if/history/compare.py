@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.runs.runs import newest_run
 from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.summary.doubt import by_urgency
 from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.routing.options import RouteOptions, route_options
+from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.changes.parser import parse_change
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
@@ -68,24 +68,20 @@ def replay_history(
         scripts=read_script_files(list(map(Path, proposal.scripts))),
         times=change_times(lake, first_put, last_put, start, end),
     )
+    # Route with the lake's hop limit and lifetime of bindings. `given` has the settings that the
+    # user specified, which take precedence over the lake's.
+    options = replace(route_options(context.settings), hops=max(DAILY_HOPS, hop_limit(lake)))
+    run = newest_run(lake)
+    if run and run.get("binding_ttl") and "binding_ttl" not in options.given:
+        options = replace(options, binding_ttl=parse_duration(run["binding_ttl"]))
+
     with queries_released(lake.spark), releasing():
         extent = find_extent(lake, first_put, last_put, change.times)
         whole_lake = context.for_all_time().lake
-        reality = Reality(whole_lake, extent, context.rule_set(), _options(context))
+        reality = Reality(whole_lake, extent, context.rule_set(), options)
         with sized_for(lake, [MESSAGES], extent.replayed):
             result = _compare(context, reality, change, last_put)
     return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
-
-
-def _options(context: Context) -> RouteOptions:
-    """Return the options of the settings, with the lake's hop limit and lifetime of bindings."""
-    lake = context.lake
-    options = replace(route_options(context.settings), hops=max(DAILY_HOPS, hop_limit(lake)))
-    run = newest_run(lake)
-    # `given` has the settings that the user specified, which take precedence over the lake's.
-    if run and run.get("binding_ttl") and "binding_ttl" not in options.given:
-        return replace(options, binding_ttl=parse_duration(run["binding_ttl"]))
-    return options
 
 
 def _compare(

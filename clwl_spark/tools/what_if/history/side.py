@@ -167,7 +167,16 @@ class Side:
     def _route(self, replayer: Replayer) -> None:
         """Route the messages, and keep their paths, counts and endings in the in-memory tables."""
         part = self._reality.extent.part
-        messages, self._refused = self._split_off_ended_senders()
+        messages = self.messages
+        # The puts on a queue manager that the change has ended are not routed. They are counted by
+        # queue manager and part.
+        self._refused: Sequence[Sequence[Any]] = []
+        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
+        if ended:
+            is_down = F.trim(c.QMGR).isin(ended) & self._reality.extent.changed.condition
+            groups = messages.where(is_down).groupBy(F.trim(c.QMGR), part.alias("part"))
+            self._refused = groups.count().collect()
+            messages = messages.where(~is_down)
         frame = UserFrame.of(messages)
 
         # Each message carries its length and its part through routing to the counts.
@@ -182,19 +191,6 @@ class Side:
         self._memory.tables[PATH_COUNTS.name] = self._counts
         self._memory.tables[MESSAGES.name] = frame.messages.withColumn(_PART, part)
         self._add_endings(walk.endings)
-
-    def _split_off_ended_senders(self) -> tuple[DataFrame, Sequence[Sequence[Any]]]:
-        """Return the messages to route, and the counts of the others by queue manager and part.
-
-        The others are the puts on a queue manager that the change has ended.
-        """
-        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
-        if not ended:
-            return self.messages, []
-        extent = self._reality.extent
-        is_down = F.trim(c.QMGR).isin(ended) & extent.changed.condition
-        groups = self.messages.where(is_down).groupBy(F.trim(c.QMGR), extent.part.alias("part"))
-        return self.messages.where(~is_down), groups.count().collect()
 
     def _count_paths(self, counter: PathCounter) -> tuple[pa.Table, pa.Table]:
         lake = self._lake
