@@ -39,38 +39,30 @@ def ruled_out_causes(lake: Lake, pairs: DataFrame, split: Split) -> set[str]:
     # The checks below need enough turns of each host, and exactly one channel to each.
     if split.is_end or is_rare or len(split.channels) != len(split.weights):
         return set()
-    choices = _choices_of(pairs, split)
+
+    # Select the split's successful choices. A record without a channel gets that of its host.
+    dest = F.col(SEEN[c.DEST_QMGR])
+    implied = (F.when(dest == route.dest_qmgr, route.channel) for route in split.channels)
+    choices = (
+        pairs.where((F.col(c.QMGR) == split.put.qmgr) & F.col(WHY_NOT).isNull())
+        .where(F.coalesce(SEEN[c.REASON], F.lit(0)) == 0)
+        .withColumn(c.CHANNEL, F.coalesce(F.col(SEEN[c.CHANNEL]), *implied))
+        .where(F.col(IS_CHOICE) & F.col(c.PLAN_ID).isin(split.plan_ids))
+    )
     causes = set()
     # Regular turns show that no host was unavailable for a while.
     if _is_steady(choices, split):
         causes.add("STATUS_KNOWN_LATE")
-        if _all_binds_are_recorded(lake, choices):
+        # No bind option was assumed if the message of every choice has one.
+        key = [c.QMGR, c.PUT_SEQ]
+        stated = lake.read_or_empty(MESSAGES.name).where(F.col(c.BIND).isNotNull())
+        if choices.join(stated.select(*key), key, "left_anti").isEmpty():
             causes.add("BINDING")
     # A split is skewed if the known puts on its channels already move it away from the weights.
     # Other puts cannot be ruled out then.
     if not split.is_skewed and _is_all_traffic(lake, choices, split):
         causes.add("OTHER_PUTTERS")
     return causes
-
-
-def _choices_of(pairs: DataFrame, split: Split) -> DataFrame:
-    """Return a split's successful choices. A record without a channel gets that of its host."""
-    dest = F.col(SEEN[c.DEST_QMGR])
-    channel = F.col(SEEN[c.CHANNEL])
-    implied = (F.when(dest == route.dest_qmgr, route.channel) for route in split.channels)
-    sent = (
-        pairs.where((F.col(c.QMGR) == split.put.qmgr) & F.col(WHY_NOT).isNull())
-        .where(F.coalesce(SEEN[c.REASON], F.lit(0)) == 0)
-        .withColumn(c.CHANNEL, F.coalesce(channel, *implied))
-    )
-    return sent.where(F.col(IS_CHOICE) & F.col(c.PLAN_ID).isin(split.plan_ids))
-
-
-def _all_binds_are_recorded(lake: Lake, choices: DataFrame) -> bool:
-    """Return whether the message of every choice has a bind option, so that none was assumed."""
-    key = [c.QMGR, c.PUT_SEQ]
-    stated = lake.read_or_empty(MESSAGES.name).where(F.col(c.BIND).isNotNull())
-    return choices.join(stated.select(*key), key, "left_anti").isEmpty()
 
 
 def _is_steady(choices: DataFrame, split: Split) -> bool:

@@ -1,11 +1,6 @@
 """Route, release and count a period's messages under one series of snapshots, without storing.
 
-To release is to follow the messages that wait for a channel until they are sent, reallocated or
-refused. A message's part says whether it was put before, within or after the period
-(`Extent.part`).
-
-A stage is one of the snapshots. A message that waits is held, and a stay is a group of messages
-that wait together on a transmission queue.
+A message's part says whether it was put before, within or after the period (`Extent.part`).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -113,20 +108,16 @@ class Side:
         self.channels = ChannelHistory(series, self._rule_set)
 
         self._route(replayer)
-        self._release_waiting()
 
-    def _release_waiting(self) -> None:
         self._planned = self._plan_release()
         self._held: _Held | None = None
         self.stays: Stays = {}
-        if self._planned is None:
-            return
-
-        self._held = self._release(self._planned)
-        paths, counts = self._held
-        self.stays = list_stays(self.channels, paths, counts)
-        self._add_endings([ending for path in paths for ending in path[ENDINGS]])
-        self._set_rows(HELD_PATHS.name, paths)
+        if self._planned:
+            self._held = self._release(self._planned)
+            paths, counts = self._held
+            self.stays = list_stays(self.channels, paths, counts)
+            self._add_endings([ending for path in paths for ending in path[ENDINGS]])
+            self._set_rows(HELD_PATHS.name, paths)
 
     @property
     def undated_outages(self) -> list[tuple[Link, int]]:
@@ -176,7 +167,16 @@ class Side:
     def _route(self, replayer: Replayer) -> None:
         """Route the messages, and keep their paths, counts and endings in the in-memory tables."""
         part = self._reality.extent.part
-        messages, self._refused = self._split_off_ended_senders()
+        messages = self.messages
+        # The puts on a queue manager that the change has ended are not routed. They are counted by
+        # queue manager and part.
+        self._refused: Sequence[Sequence[Any]] = []
+        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
+        if ended:
+            is_down = F.trim(c.QMGR).isin(ended) & self._reality.extent.changed.condition
+            groups = messages.where(is_down).groupBy(F.trim(c.QMGR), part.alias("part"))
+            self._refused = groups.count().collect()
+            messages = messages.where(~is_down)
         frame = UserFrame.of(messages)
 
         # Each message carries its length and its part through routing to the counts.
@@ -191,19 +191,6 @@ class Side:
         self._memory.tables[PATH_COUNTS.name] = self._counts
         self._memory.tables[MESSAGES.name] = frame.messages.withColumn(_PART, part)
         self._add_endings(walk.endings)
-
-    def _split_off_ended_senders(self) -> tuple[DataFrame, Sequence[Sequence[Any]]]:
-        """Return the messages to route, and the counts of the others by queue manager and part.
-
-        The others are the puts on a queue manager that the change has ended.
-        """
-        ended = sorted({qmgr for stage in self.stages for qmgr in stage.ended})
-        if not ended:
-            return self.messages, []
-        extent = self._reality.extent
-        is_down = F.trim(c.QMGR).isin(ended) & extent.changed.condition
-        groups = self.messages.where(is_down).groupBy(F.trim(c.QMGR), extent.part.alias("part"))
-        return self.messages.where(~is_down), groups.count().collect()
 
     def _count_paths(self, counter: PathCounter) -> tuple[pa.Table, pa.Table]:
         lake = self._lake
