@@ -93,7 +93,9 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
     paths = Paths(open_network(context.source, snapshot_id), context.rule_set())
     total = len(options.assertions)
     context.progress("assertions", 0, total)
-    report = check_assertions(options.assertions, paths, context, put_volumes(options.puts))
+    report = check_assertions(
+        options.assertions, paths, context=context, puts=put_volumes(options.puts)
+    )
     context.progress("assertions", total, total)
     if options.junit is not None:
         write_output_file(options.junit, junit_xml(report), "--junit")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -71,8 +72,8 @@ class ReviewOptions(flags.PeriodOptions):
     puts: Sequence[str | PutVolume] = stated_puts()
     traffic: Sequence[Path] = flag(
         "--traffic PATH",
-        "Recorded messages, as for clwl load, to rank the findings by. A lake's messages are "
-        "always used. May be repeated.",
+        "Recorded messages, as for clwl load, to rank the findings by and to check the assertions "
+        "with. A lake's messages are always used. May be repeated.",
         default=(),
         kind=list[Path],
     )
@@ -127,7 +128,8 @@ def run(context: Context, options: ReviewOptions) -> Review:
     from clwl_spark.routing.paths.acceptance import read_accept_patterns
     from clwl_spark.tools.assertions.intent import read_assertions
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
-    from clwl_spark.tools.review.inputs import ReviewInputs, count_traffic, review_inputs
+    from clwl_spark.tools.diagnose.traffic import recorded_puts
+    from clwl_spark.tools.review.inputs import ReviewInputs, read_recorded_traffic, review_inputs
     from clwl_spark.tools.review.review import Criteria
     from clwl_spark.tools.review.screen import review_junit
 
@@ -140,11 +142,17 @@ def run(context: Context, options: ReviewOptions) -> Review:
     # The change is to today's definitions, whichever period supplies the messages.
     period = context.during(options.span_in(context.zone))
     assertions = read_assertions(options.assertions)
-    check = partial(check_assertions, assertions, context=period, puts=put_volumes(options.puts))
+    sources = [period]
+    if options.traffic:
+        recorded = read_recorded_traffic(period, options.traffic)
+        sources = [period, recorded] if recorded_puts(period) else [recorded]
+    # Files can repeat the lake's messages, so their loads are checked apart and not added up.
+    puts = put_volumes(options.puts)
+    checks = [partial(check_assertions, assertions, context=each, puts=puts) for each in sources]
     criteria = Criteria(
         context.rule_set(),
-        count_traffic(period, options.traffic),
-        check_assertions=check if assertions else None,
+        sum(map(recorded_puts, sources), Counter()),
+        assertion_checks=checks[:1] if puts else checks,
         allow_unknown=options.allow_unknown,
         wants_back_out=options.back_out is not None,
     )

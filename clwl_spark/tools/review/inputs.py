@@ -27,7 +27,6 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.routing.paths.acceptance import read_accept_patterns
 from clwl_spark.routing.paths.changes.cluster_caches import with_current_views
 from clwl_spark.routing.paths.changes.effect import Effect
-from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.rows import Row, group_by, without_empty
 from clwl_spark.snapshots.environments import infer_environments
@@ -41,7 +40,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.filesystem.git import at_revision
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.diagnose.traffic import count_puts_in_files, recorded_puts
+from clwl_spark.tools.diagnose.traffic import recorded_puts, tables_of_files
 from clwl_spark.tools.explain.explain import PlanCache
 from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, added_lines
 from clwl_spark.tools.review.repository import (
@@ -162,7 +161,7 @@ def review_text(
             raise InputError("specify the queue manager that the script runs on") from error
         raise InputError(f"there is no queue manager {name}; {hint}") from error
     criteria = Criteria(
-        context.rule_set(), count_traffic(context), Acceptance(accept), wants_back_out=True
+        context.rule_set(), recorded_puts(context), Acceptance(accept), wants_back_out=True
     )
     return criteria.acceptance.by_key(review_change(change, criteria))
 
@@ -174,7 +173,7 @@ def review_snapshots(context: Context, before: str, after: str) -> Review:
         change = _change_between(
             _side_from_snapshot(context, before), _side_from_snapshot(context, after)
         )
-        return review_change(change, Criteria(context.rule_set(), count_traffic(context)))
+        return review_change(change, Criteria(context.rule_set(), recorded_puts(context)))
 
     key = ("review", before, after, context.settings.exit, context.semantics())
     return context.cached(key, (*SNAPSHOT_TABLES, MESSAGES.name, XMITQ_LINKS.name), compute)
@@ -587,17 +586,15 @@ def _read_accept_file(path: Path) -> list[str]:
     return read_accept_patterns(file) if file.exists() else []
 
 
-def count_traffic(context: Context, paths: Sequence[Path] = ()) -> Mapping[Put, float]:
-    """Count the messages in the lake and in traffic files by put, to rank a review's findings."""
-    lake = context.source
-    stored = recorded_puts(context)
-    if not paths:
-        return stored
-    # Times do not matter here, so those without a zone need not be rejected.
-    file_options = FileOptions(reading=parse_read_options(None, "UTC", None))
+def read_recorded_traffic(context: Context, paths: Sequence[Path]) -> Context:
+    """Return a context whose only tables have the messages in some traffic files."""
+    spark = context.source.spark
+    # Only the hours matter here, so times without a zone need not be rejected.
+    file_options = FileOptions(reading=parse_read_options(None, context.zone.key, None))
     files = [PlainFile(str(file), file) for file in find_sources(paths).files]
-    empty_lake = Lake.of(MemoryTables(lake.spark, {}))
-    loaded = count_puts_in_files(lake.spark, read_traffic(empty_lake, files, file_options))
-    if not loaded:
+    empty_lake = Lake.of(MemoryTables(spark, {}))
+    tables = tables_of_files(spark, read_traffic(empty_lake, files, file_options))
+    recorded = Context(tables, context.settings)
+    if not recorded_puts(recorded):
         raise InputError("--traffic contains no messages; clwl load --dry-run shows why")
-    return {put: stored.get(put, 0) + loaded[put] for put in (*stored, *loaded)}
+    return recorded

@@ -24,6 +24,7 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import merged_by_class
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.model import is_about_traffic
@@ -41,6 +42,9 @@ from clwl_spark.tools.review.unproven import UnprovenChanges
 from clwl_spark.tools.shared.mqsc.edits import Edit, edits_between
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement
+
+_AssertionCheck = Callable[[Paths, Snapshot], AssertionReport]
+"""Checks the user's assertions with one source of traffic. The snapshot is the earlier one."""
 
 _SMALL_ESTATE: Final = 150_000
 """Up to this product of queues and queue managers, old problems are counted in every flow."""
@@ -94,7 +98,7 @@ class Criteria:
     rule_set: RuleSet = field(default_factory=RuleSet)
     traffic: Mapping[Put, float] = field(default_factory=dict)
     acceptance: Acceptance = field(default_factory=Acceptance)
-    check_assertions: Callable[[Paths], AssertionReport] | None = None
+    assertion_checks: Sequence[_AssertionCheck] = ()
     allow_unknown: bool = False
     wants_back_out: bool = False
     only_verdict: bool = False
@@ -197,7 +201,8 @@ class _Reviewer:
         yield from _bound_handles(self._drained, self._traffic)
         yield from faults.of_bound_channels()
         yield from _lost_repositories(change.after, self._edits)
-        yield from _failing_assertions(self._effect, self._criteria)
+        for check in self._criteria.assertion_checks:
+            yield from _failing_assertions(self._effect, check)
 
     def _unproven_concerns(self) -> Iterator[Concern]:
         """Yield the risky parts of the change whose effect no flow shows."""
@@ -461,13 +466,13 @@ def _assertion_verdict(old: AssertionResult, new: AssertionResult) -> tuple[Verd
     return Verdict.OK, "already failed before the change"
 
 
-def _failing_assertions(effect: Effect, criteria: Criteria) -> Iterator[Finding]:
+def _failing_assertions(effect: Effect, check: _AssertionCheck) -> Iterator[Finding]:
     """Yield a finding for each assertion that fails after the change. An old failure is no harm."""
-    check = criteria.check_assertions
-    after = check(effect.after) if check else None
-    if not (check and after and (after.failed or after.broken)):
+    before = effect.before.network.snapshot
+    after = check(effect.after, before)
+    if not (after.failed or after.broken):
         return
-    for old, new in zip(check(effect.before).results, after.results, strict=True):
+    for old, new in zip(check(effect.before, before).results, after.results, strict=True):
         if new.verdict == AssertionVerdict.PASSED:
             continue
         verdict, state = _assertion_verdict(old, new)

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from clwl_spark.routing.paths.changes.outages import OutageKind
     from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.put_volume import PutVolume
+    from clwl_spark.snapshots.snapshot import Snapshot
     from clwl_spark.tools.assertions.intent import LoadLimit
     from clwl_spark.tools.assertions.results import AssertionReport
     from clwl_spark.tools.shared.loads.traffic import HourlyPuts
@@ -199,7 +200,7 @@ class WhatIfOptions(flags.ReplayOptions):
 
 def _assertion_check(
     context: Context, options: WhatIfOptions
-) -> Callable[[Paths], AssertionReport] | None:
+) -> Callable[[Paths, Snapshot], AssertionReport] | None:
     """Return a function that checks the files of --assertions against a topology, if any."""
     if not options.assertions:
         return None

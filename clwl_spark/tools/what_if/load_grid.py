@@ -307,11 +307,13 @@ def _limit_during(limits: Sequence[LoadLimit], failure: Outage | None, factor: f
 
     A host may be allowed more in a failure than usual, so only the limits that fit best apply.
     """
-    ranked = [
-        (fit, limit.statement.traffic_factor != factor, limit.fact.most)
-        for limit in limits
-        if (fit := _fit(limit.statement.conditions, failure)) is not None
-    ]
+    ranked = []
+    for limit in limits:
+        fit = _fit(limit.statement.conditions, failure)
+        # A limit for more traffic comes before one for less, or a smaller factor could fare worse.
+        excess = limit.statement.traffic_factor - factor
+        if fit is not None:
+            ranked.append((fit, excess < 0, abs(excess), limit.fact.most))
     return min(ranked)[-1] if ranked else None
 
 

@@ -27,7 +27,6 @@ from clwl_spark.rows import group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.screen import new_host_lines
 from clwl_spark.tools.assertions.screen import assertions_table
-from clwl_spark.tools.shared.loads.scenarios import Gauge
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE, Moves
 from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid
 from clwl_spark.tools.what_if.on_plans import Basis
@@ -476,14 +475,21 @@ def _peak_load_text(case: SweepCase) -> str:
 
 
 def _host_peaks(grid: LoadGrid, limit: int) -> Iterator[RenderableType]:
-    """Render each host's highest peak, with the failure that causes it; the fullest first."""
-    worst: dict[Gauge, tuple[Cell, str]] = {cell.gauge: (cell, "") for cell in grid.cells(None)}
-    for failure in grid.peaks:
-        for cell in grid.cells(failure):
-            known, _ = worst[cell.gauge]
-            if _strain(cell) > _strain(known):
-                worst[cell.gauge] = (cell, str(failure))
-    ranked = sorted(worst.values(), key=lambda found: _strain(found[0]), reverse=True)
+    """Render each host's highest peak, with the failure that causes it; the fullest first.
+
+    If a lower peak is closer to its own limit, that gets a row too.
+    """
+    cells = [
+        (cell, str(failure or ""))
+        for failure in (None, *grid.peaks)
+        for cell in grid.cells(failure)
+    ]
+    worst = []
+    for of_gauge in group_by(cells, lambda found: found[0].gauge).values():
+        fullest = max(of_gauge, key=lambda found: _strain(found[0]))
+        highest = max([fullest, *of_gauge], key=lambda found: round(found[0].peak.messages))
+        worst += [fullest] if highest is fullest else [fullest, highest]
+    ranked = sorted(worst, key=lambda found: _strain(found[0]), reverse=True)
     numbers = ("no failure", "worst", *(("limit", "headroom") if grid.limits else ()))
     rows = []
     for cell, cause in ranked[:limit]:

@@ -102,7 +102,7 @@ def simulate_change(
     proposal: Proposal,
     puts: Sequence[PutVolume],
     method: str,
-    check_assertions: Callable[[Paths], AssertionReport] | None,
+    check_assertions: Callable[[Paths, Snapshot], AssertionReport] | None,
 ) -> WhatIf:
     """Predict how an MQ configuration change affects the paths of puts. The lake is not changed.
 
@@ -130,8 +130,9 @@ def simulate_change(
     counted = with_blocked_channels(effect, flows, flows) if workload.basis.is_traffic else flows
     if counted.new_harm and not flows.new_harm:
         assessment = counted.assessment
-    assertions = check_assertions(effect.after) if check_assertions else None
-    if assertions:
+    assertions = None
+    if check_assertions:
+        assertions = check_assertions(effect.after, effect.before.network.snapshot)
         assessment = assertions.applied_to(assessment)
     context.progress("planning", 1, 1)
 

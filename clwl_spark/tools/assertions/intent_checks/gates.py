@@ -20,13 +20,14 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.rows import Row, pick
-from clwl_spark.snapshots.catalog import MissingSnapshotError
+from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.gates import ASSERTION_SUITE
-from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
 from clwl_spark.tools.assertions.intent import declared_standbys, read_assertions
@@ -36,7 +37,7 @@ from clwl_spark.tools.assertions.intent_checks.proposed import (
     expiry_problem,
     hour_text,
 )
-from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Targets
+from clwl_spark.tools.assertions.intent_checks.targets import Instances, NotEvaluatedError, Targets
 from clwl_spark.tools.assertions.model import Assertion, is_about_traffic, matches, statement_text
 from clwl_spark.tools.assertions.results import AssertionReport, AssertionVerdict
 
@@ -77,7 +78,9 @@ class AssertionGates:
             return _as_gates(dict.fromkeys(assertions, (_not_evaluated(why),)), started)
         context = self._context
         paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
-        report = check_assertions(assertions, paths, context, self._puts)
+        start = snapshot_catalog(context.source).whole(snapshot_id).valid_from
+        before = _snapshot_before(context, start)
+        report = check_assertions(assertions, paths, before, context=context, puts=self._puts)
         return _as_gates(_failing_rows(report), started)
 
     def of_outcomes(self) -> list[GateResult]:
@@ -99,14 +102,17 @@ class AssertionGates:
 
         hourly = [each for each in assertions if is_hourly(each.statement)]
         assumed = [each for each in assertions if each not in hourly]
-        report = check_assertions(assumed, paths, context, standbys=self.standbys, may_be_idle=True)
+        since = context.lake.span.since
+        before = _snapshot_before(context, to_epoch_micros(since) if since else None)
+        report = check_assertions(
+            assumed, paths, before, context=context, standbys=self.standbys, may_be_idle=True
+        )
         rows = _failing_rows(report)
 
         facts = [assertion.statement.fact for assertion in hourly]
         check = HourlyCheck(context.lake, rule_set, facts, self.standbys)
-        targets = Targets(
-            paths.network.snapshot, SnapshotAnswers(paths.network, rule_set).network()
-        )
+        names = SnapshotAnswers(paths.network, rule_set).network()
+        targets = Targets(Instances.of([paths.network.snapshot]), names)
         causes = _Causes(context)
         expiry = expiry_problem(context.lake) if hourly else ""
         for assertion in hourly:
@@ -132,6 +138,12 @@ class AssertionGates:
     def _waits_for_outcomes(self, assertion: Assertion) -> bool:
         statement = assertion.statement
         return self._is_daily and (is_hourly(statement) or is_about_traffic(statement.fact))
+
+
+def _snapshot_before(context: Context, time: int | None) -> Snapshot | None:
+    """Return the snapshot that was in force just before a time in microseconds, if any."""
+    snapshot_id = None if time is None else snapshot_catalog(context.source).in_force(time - 1)
+    return Snapshot.of(context.source, snapshot_id) if snapshot_id else None
 
 
 def _in_whole_hours(context: Context) -> Context:

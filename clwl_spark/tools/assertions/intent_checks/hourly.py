@@ -6,7 +6,8 @@ the hours that look wrong, so a healthy period costs a few queries.
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cache, cached_property, partial
@@ -47,12 +48,18 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     portion_of,
     reach_by_route,
 )
+from clwl_spark.tools.assertions.intent_checks.instance_history import instances_by_hour
 from clwl_spark.tools.assertions.intent_checks.proposed import (
     load_name,
     loaded_groups,
     local_puts_text,
 )
-from clwl_spark.tools.assertions.intent_checks.targets import NotEvaluatedError, Target, Targets
+from clwl_spark.tools.assertions.intent_checks.targets import (
+    Instances,
+    NotEvaluatedError,
+    Target,
+    Targets,
+)
 from clwl_spark.tools.assertions.model import (
     Fact,
     LoadFact,
@@ -190,7 +197,7 @@ class HourlyCheck:
             found = self._misuses(targets.of_standby(fact, self._standbys))
         else:
             assert isinstance(fact, ShareFact)  # noqa: S101
-            found = self._skews(fact, targets.of_share(fact), required)
+            found = self._skews(fact, self._targets_by_hour(fact, targets), required)
         if self._lacks_hops:
             raise NotEvaluatedError(
                 "some messages were routed without their later hops. Run `clwl route --hops 8`"
@@ -291,15 +298,34 @@ class HourlyCheck:
     def _find_bypassed(self, snapshot_id: str, put: Put, standby: Target) -> list[str]:
         return bypassed_hosts(self._paths_of(snapshot_id), put, standby, self._standbys)
 
+    def _targets_by_hour(self, fact: ShareFact, newest: Targets) -> dict[datetime, list[Target]]:
+        targets = newest.of_share(fact)
+        if not (self._hours and "*" in f"{fact.request.object_name}{fact.to}{fact.over}"):
+            return dict.fromkeys(self._hours, targets)
+        by_hour = {}
+        for hour, instances in self._instances.items():
+            with suppress(NotEvaluatedError):  # All that it matches was defined later.
+                by_hour[hour] = Targets(instances, newest.names).of_share(fact)
+        return by_hour
+
+    @cached_property
+    def _hours(self) -> list[datetime]:
+        return sorted(set().union(*self._groups.values()))
+
+    @cached_property
+    def _instances(self) -> dict[datetime, Instances]:
+        queues = [fact.request.object_name for fact in self._facts if fact.kind == "share"]
+        return instances_by_hour(self._lake, self._hours, _matches_any(c.QUEUE, queues))
+
     def _skews(
-        self, fact: ShareFact, targets: Sequence[Target], required: Requirement
+        self, fact: ShareFact, by_hour: Mapping[datetime, Sequence[Target]], required: Requirement
     ) -> Iterator[BadHour]:
         request = fact.request
-        for target in targets:
-            for groups in self._groups[target.queue].values():
+        for hour, targets in by_hour.items():
+            for target in targets:
                 covered = [
                     group
-                    for group in groups
+                    for group in self._groups[target.queue][hour]
                     if matches(request.sender, group.put.qmgr)
                     and matches(request.object_qmgr, group.put.object_qmgr)
                     and (group.queue == target.queue or not target.is_final)
@@ -337,6 +363,14 @@ class HourlyCheck:
             return None
         found = f"{reached / total:.1%} ({reached:,.0f} of {counted(total, 'message')})"
         is_high = reached / total > required.target
+
+        def is_explained_by(change: ChoiceChange) -> bool:
+            # A change is no cause if the share would have been nearly as wrong without it.
+            earlier = [group._replace(snapshot_id=change.previous_id) for group in groups]
+            without = sum(each.messages * self._expected_share(each, target) for each in earlier)
+            is_old_fault = not holds(without) and abs(reached - without) < violation * total / 2
+            return not is_old_fault and self._moves(groups, target, change, is_high=is_high)
+
         reason = ""
         free = [(group, share) for group, share in shares if not group.path.is_bound]
         bound = total - sum(group.messages for group, _ in free)
@@ -352,7 +386,7 @@ class HourlyCheck:
             target.host,
             found,
             violation,
-            partial(self._moves, groups, target, is_high=is_high),
+            is_explained_by,
             is_high,
             is_by_design,
             reason,

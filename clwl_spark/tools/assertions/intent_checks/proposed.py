@@ -25,6 +25,7 @@ from clwl_spark.routing.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Branch, Put
 from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import SnapshotAnswers, outage_case
@@ -49,6 +50,7 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     reach_by_route,
 )
 from clwl_spark.tools.assertions.intent_checks.targets import (
+    Instances,
     NotEvaluatedError,
     Target,
     Targets,
@@ -60,6 +62,7 @@ from clwl_spark.tools.assertions.model import (
     CaseClauses,
     LoadFact,
     ShareFact,
+    SnapshotNames,
     StandbyFact,
     Statement,
     case_text,
@@ -86,18 +89,20 @@ _Measured = tuple[CaseClauses, Sequence[Measurement]]
 """A case's expected value, and then the extremes that bindings and the order allow."""
 
 
-def check_assertions(
+def check_assertions(  # noqa: PLR0913
     assertions: Sequence[Assertion],
     paths: Paths,
+    before: Snapshot | None = None,
+    *,
     context: Context,
     puts: Sequence[PutVolume] = (),
-    *,
     standbys: Standbys | None = None,
     may_be_idle: bool = False,
 ) -> AssertionReport:
     """Check assertions of every kind, in order.
 
     Args:
+        before: the topology that `paths` replace. A share's wildcards match its instances too.
         context: its period supplies the traffic, unless there are `puts`.
         standbys: all that are declared, if `assertions` are only some of the user's.
         may_be_idle: a period without messages has the load 0, instead of an unknown one.
@@ -116,9 +121,9 @@ def check_assertions(
 
     of_traffic = [assertion for assertion in assertions if assertion not in results]
     if of_traffic:
-        targets = Targets(paths.network.snapshot, answers.network())
+        names = answers.network()
         standbys = standbys or declared_standbys(None, assertions)
-        check = _TrafficCheck(paths, targets, standbys, read_traffic, lake_zone(context.lake))
+        check = _TrafficCheck(paths, before, names, standbys, read_traffic, lake_zone(context.lake))
         expiry = "" if puts else expiry_problem(context.lake)
         for assertion in of_traffic:
             results[assertion] = check.result_of(assertion)
@@ -146,13 +151,16 @@ class _TrafficCheck:
     def __init__(
         self,
         paths: Paths,
-        targets: Targets,
+        before: Snapshot | None,
+        names: SnapshotNames,
         standbys: Standbys,
         read_traffic: Callable[[], HourlyPuts | None],
         zone: ZoneInfo,
     ) -> None:
         self._paths = paths
-        self._targets = targets
+        snapshot = paths.network.snapshot
+        self._targets = Targets(Instances.of([snapshot]), names)
+        self._before = before or snapshot
         self._standbys = standbys
         self._read_traffic = read_traffic
         self._zone = zone
@@ -206,7 +214,8 @@ class _TrafficCheck:
     ) -> Iterator[_Measured]:
         """Measure each target's share in each case, or whether a standby is left alone."""
         if isinstance(fact, ShareFact):
-            targets = self._targets.of_share(fact)
+            instances = Instances.of([self._before, self._paths.network.snapshot])
+            targets = Targets(instances, self._targets.names).of_share(fact)
         else:
             targets = self._targets.of_standby(fact, self._standbys)
         queues = {target.queue for target in targets}

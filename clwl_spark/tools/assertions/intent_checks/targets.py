@@ -4,14 +4,14 @@ from collections import defaultdict
 from collections.abc import Collection
 from itertools import product
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple, Self
 
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import InputError, did_you_mean, first_names
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.tables import QUEUES
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.model import (
     LoadFact,
@@ -47,16 +47,41 @@ class Target(NamedTuple):
         return f"{self.queue}{to}{over}"
 
 
-class Targets:
-    """Expands assertions on one snapshot. Each method raises NotEvaluatedError for no match."""
+QUEUE_COLUMNS: Final = (c.QUEUE, c.QMGR, c.QTYPE, c.CLUSTER)
+CHANNEL_COLUMNS: Final = (c.CHANNEL, c.QMGR, c.CLUSTER)
 
-    def __init__(self, snapshot: Snapshot, names: SnapshotNames) -> None:
+
+class Instances(NamedTuple):
+    """The queues and CLUSRCVRs of some snapshots, in `QUEUE_COLUMNS` and `CHANNEL_COLUMNS`."""
+
+    queues: frozenset[tuple[str, ...]]
+    channels: frozenset[tuple[str, ...]]
+
+    @classmethod
+    def of(cls, snapshots: Collection[Snapshot]) -> Self:
+        queues = (each.distinct(QUEUES.name, QUEUE_COLUMNS) for each in snapshots)
+        channels = (each.distinct(CLUSTER_CHANNELS.name, CHANNEL_COLUMNS) for each in snapshots)
+        return cls(frozenset().union(*queues), frozenset().union(*channels))
+
+
+class Targets:
+    """Expands assertions on one snapshot. Each method raises NotEvaluatedError for no match.
+
+    For shares, `instances` should include those from before a change. A wildcard would otherwise
+    stop matching a host whose queue is deleted, and so pass although that host gets nothing.
+    """
+
+    def __init__(self, instances: Instances, names: SnapshotNames) -> None:
         self.names = names
+        self._receivers = {
+            (channel, qmgr)
+            for channel, qmgr, cluster in instances.channels
+            if cluster and qmgr in names.qmgrs
+        }
         self.hosts: dict[str, set[str]] = defaultdict(set)
         self._local: set[tuple[str, str]] = set()
         self._clustered: set[str] = set()
-        columns = [c.QUEUE, c.QMGR, c.QTYPE, c.CLUSTER]
-        for queue, qmgr, qtype, cluster in snapshot.distinct(QUEUES.name, columns):
+        for queue, qmgr, qtype, cluster in instances.queues:
             self.hosts[queue].add(qmgr)
             if qtype == QueueType.QLOCAL:
                 self._local.add((queue, qmgr))
@@ -91,15 +116,14 @@ class Targets:
         return instances
 
     def _over_channels(self, fact: ShareFact, queues: Collection[str]) -> list[Target]:
-        known = [channel for channel in self.names.channels if matches(fact.to, channel.qmgr)]
-        _matching("cluster channel", fact.over or "", {channel.channel for channel in known})
+        known = [(channel, qmgr) for channel, qmgr in self._receivers if matches(fact.to, qmgr)]
+        _matching("cluster channel", fact.over or "", {channel for channel, _ in known})
         has_wildcard = "*" in f"{fact.request.object_name}{fact.over}"
         targets = {
-            Target(queue, channel.qmgr if fact.to else None, channel.channel)
+            Target(queue, qmgr if fact.to else None, channel)
             for queue in queues
-            for channel in known
-            if matches(fact.over, channel.channel)
-            and (not has_wildcard or channel.qmgr in self.hosts[queue])
+            for channel, qmgr in known
+            if matches(fact.over, channel) and (not has_wildcard or qmgr in self.hosts[queue])
         }
         if not targets:
             name = fact.request.object_name

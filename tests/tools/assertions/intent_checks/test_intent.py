@@ -306,6 +306,33 @@ def test_a_share_fails_if_a_change_makes_a_gateway_bind_to_one_host(lake, tmp_pa
     assert failures("ALTER QLOCAL(GATE.IN) DEFBIND(OPEN) ON *") == 1
 
 
+@pytest.mark.core
+def test_a_review_checks_the_assertions_with_recorded_traffic_too(lake, tmp_path):
+    file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 60 per hour"])
+    script = tmp_path / "FEW.LIVE1.mqsc"
+    script.write_text("ALTER CHANNEL(FEW.LIVE1) CHLTYPE(CLUSRCVR) CLWLWGHT(99)\n")
+    traffic = tmp_path / "puts.csv"
+    times = pd.date_range(DAY, periods=100, freq="30s")
+    puts = {"qmgr": "FEW.APP", "object_name": "FEW.IN", "put_time": times}
+    pd.DataFrame(puts).to_csv(traffic, index=False)
+
+    assert lake.review(script=script, assertions=file).verdict == "ok"
+    assert lake.review(script=script, assertions=file, traffic=traffic).verdict == "harm"
+
+
+@pytest.mark.core
+@pytest.mark.parametrize("where", ["to FEW.LIVE*", "over FEW.LIVE*"])
+def test_a_wildcard_still_matches_the_instance_that_a_change_deletes(lake, tmp_path, where):
+    file = write_file(tmp_path, [f"share(FEW.IN {where}) >= 40%"])
+    script = tmp_path / "FEW.LIVE2.mqsc"
+    script.write_text("DELETE QLOCAL(FEW.IN)\n")
+    puts = {("FEW.APP", "FEW.IN"): 100}
+
+    assert lake.review(script=script, assertions=file, puts=puts).verdict == "harm"
+    change = "DELETE QLOCAL(FEW.IN) ON FEW.LIVE2"
+    assert lake.what_if(change, assertions=file, puts=puts).to_json()["assertions"]["failed"] == 1
+
+
 def test_a_stated_put_that_fails_passes_no_limit(lake, tmp_path):
     file = write_file(tmp_path, ["load(FEW.IN on FEW.LIVE1) <= 100 per hour"])
     assert lake.assert_(file, puts={("FEW.APP", "FEW.INN"): 900}).to_json()["errors"] == 1

@@ -71,6 +71,16 @@ def test_the_limit_that_describes_a_failure_best_applies(lake, declare, facts, u
     assert (limits[""], limits[L1_DOWN]) == (usual or 0, during or 0)
 
 
+def test_less_traffic_is_not_held_to_a_lower_limit_than_more(lake, declare):
+    file = declare(
+        "load(PAY on L2) <= 210 per hour when any queue manager down",
+        "load(PAY on L2) <= 420 per hour when any queue manager down and traffic times 2",
+    )
+    for factor, limit in ((1, 210), (1.5, 420), (2, 420), (3, 420)):
+        cells = lake.load_grid(assertions=file, traffic_times=factor).cells
+        assert set(cells.query("queue == 'PAY'")["limit"]) == {limit}
+
+
 def test_the_drawing_names_the_overloads_of_queues_hosts_and_channels(lake, declare):
     file = declare(
         "load(PAY on L2) <= 190 per hour",
