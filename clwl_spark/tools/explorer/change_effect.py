@@ -7,7 +7,7 @@ from typing import Final
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.compare import SHARE_TOLERANCE, FlowChange
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys
 
 _MAX_QUEUES: Final = 200
 
@@ -31,50 +31,6 @@ class _QueueEffect:
         }
 
 
-@dataclass(frozen=True, slots=True)
-class _Loss:
-    """The messages of one put that its hosts lose in a change, and what becomes of them.
-
-    Attributes:
-        shifts: how many more of them arrive at each (queue, queue manager).
-    """
-
-    shifts: dict[tuple[str, str], float]
-    lost: float
-    rerouted: float
-    stopped: float
-
-    @classmethod
-    def of(cls, change: FlowChange) -> "_Loss":
-        """Work out how many of a put's messages no longer reach their old queues, and why.
-
-        They count as rerouted up to the number that other queues gain. The rest count as stopped,
-        up to the number that newly fail.
-        """
-        shifts = _arrival_shifts(change)
-        lost = -sum(shift for shift in shifts.values() if shift < 0)
-        gained = sum(shift for shift in shifts.values() if shift > 0)
-        rerouted = min(lost, gained)
-        if change.after.is_publication and change.new_harm:
-            rerouted = 0.0  # One subscriber's gain does not make up for another's loss.
-        newly_failing = change.messages * sum(change.new_harm.values())
-        return cls(shifts, lost, rerouted, stopped=min(lost - rerouted, newly_failing))
-
-    def divide_among(self, queues: Mapping[str, _QueueEffect]) -> None:
-        """Add this put's rerouted and stopped messages to the totals in `queues`, by queue name.
-
-        They are divided among the queues that lose messages, in proportion to each one's loss.
-        """
-        gainers = {host for (_, host), shift in self.shifts.items() if shift > 0 and self.rerouted}
-        for (queue, host), shift in self.shifts.items():
-            if shift < 0:
-                effect = queues[queue]
-                effect.rerouted += self.rerouted * -shift / self.lost
-                effect.stopped += self.stopped * -shift / self.lost
-                effect.losers.add(host)
-                effect.gainers |= gainers
-
-
 def change_effect(changes: Sequence[FlowChange]) -> Row:
     """Count the messages that arrive elsewhere or no longer arrive, in total and by queue.
 
@@ -90,16 +46,41 @@ def change_effect(changes: Sequence[FlowChange]) -> Row:
         if is_sender_down:
             totals["not_put"] += change.messages
             continue
-        loss = _Loss.of(change)
-        loss.divide_among(queues)
-        totals["rerouted"] += loss.rerouted
-        totals["stopped"] += loss.stopped
+        rerouted, stopped = _divide_loss(change, queues)
+        totals["rerouted"] += rerouted
+        totals["stopped"] += stopped
         totals["unread"] += change.messages * sum(change.newly_unread.values())
         totals["repaired"] += change.messages * sum(change.repaired.values())
 
     rounded = {name: round(total, 6) for name, total in totals.items()}
     ranked = sorted(queues, key=lambda name: (-queues[name].stopped, -queues[name].rerouted, name))
     return {**rounded, "queues": [queues[name].to_json(name) for name in ranked[:_MAX_QUEUES]]}
+
+
+def _divide_loss(change: FlowChange, queues: Mapping[str, _QueueEffect]) -> tuple[float, float]:
+    """Return how many of a put's messages are rerouted and stopped, and add them to `queues`.
+
+    Those that no longer reach their old queues count as rerouted up to the number that other queues
+    gain. The rest count as stopped, up to the number that newly fail. Both are divided among the
+    queues that lose messages, in proportion to each one's loss.
+    """
+    shifts = _arrival_shifts(change)
+    losses = {place: -shift for place, shift in shifts.items() if shift < 0}
+    gains = without_keys(shifts, losses)
+    lost = sum(losses.values())
+    rerouted = min(lost, sum(gains.values()))
+    if change.after.is_publication and change.new_harm:
+        rerouted = 0.0  # One subscriber's gain does not make up for another's loss.
+    stopped = min(lost - rerouted, change.messages * sum(change.new_harm.values()))
+
+    gainers = {host for _, host in gains if rerouted}
+    for (queue, host), loss in losses.items():
+        effect = queues[queue]
+        effect.rerouted += rerouted * loss / lost
+        effect.stopped += stopped * loss / lost
+        effect.losers.add(host)
+        effect.gainers |= gainers
+    return rerouted, stopped
 
 
 def _arrival_shifts(change: FlowChange) -> dict[tuple[str, str], float]:

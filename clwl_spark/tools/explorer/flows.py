@@ -5,7 +5,7 @@ A flow's `eventual` endings are those once all waiting messages have been sent.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Generic, TypeVar
 
@@ -30,7 +30,6 @@ from clwl_spark.routing.paths.channels import Link
 from clwl_spark.routing.paths.compare import FlowChange
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
-from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import ARRIVED, Ending, Put, rank_endings
 from clwl_spark.routing.paths.verdicts import assess
@@ -126,7 +125,13 @@ def put_path(context: Context, options: TraceOptions, changes: Sequence[str] = (
     unchanged_paths = snapshot_paths(context, options.snapshot)
     paths = snapshot_paths(context, options.snapshot, changes) if changes else unchanged_paths
     check_qmgr(put.qmgr, paths.network.defined, paths.network.snapshot_id)
-    flows = paths.flows([put, *_recorded_variants(context, put)])
+    # These recorded puts differ from this one only in their bind option or length.
+    variants = [
+        other
+        for other in recorded_puts(context)
+        if other.qmgr == put.qmgr and replace(put, bind=other.bind, length=other.length) == other
+    ]
+    flows = paths.flows([put, *variants])
     before = None
     blocked: Mapping[Link, Ending] = {}
     if changes:
@@ -164,15 +169,6 @@ def _effect_and_traffic(
     named = recorded_puts(context, by_persistence=True)
     by_class = merged_by_class(named, paths, effect.changed.snapshot)
     return effect, paths.merged_by_persistence(by_class, effect.changed)
-
-
-def _recorded_variants(context: Context, put: Put) -> list[Put]:
-    """Return the recorded puts that differ from this one only in their bind option or length."""
-    return [
-        other
-        for other in recorded_puts(context)
-        if other.qmgr == put.qmgr and replace(put, bind=other.bind, length=other.length) == other
-    ]
 
 
 def _reply_queues(context: Context, paths: Paths, sender: str, flow: Flow) -> list[tuple[str, str]]:
@@ -395,74 +391,43 @@ def draw_flows(
         unfold: name more nodes, rather than combining them by cluster.
     """
     max_nodes = _MAX_UNFOLDED if unfold else MAX_NODES
-    request = _MapRequest(context.snapshot(snapshot), kind, name, max_nodes)
+    snapshot_id = context.snapshot(snapshot)
+    queue = name if kind == c.QUEUE else ""
     if change:
-        return _draw_change(context, request, change)
-    if kind:
-        return _draw_snapshot(context, request)
+        paths = snapshot_paths(context, snapshot_id)
+        selection, changes = _changed_flows(context, paths, change, kind, name)
+        before = [(compared.before, compared.messages) for compared in changes]
+        after = [(compared.after, compared.messages) for compared in changes]
+        drawn = FlowMap.of(paths, replace(selection, flows=after), before, queue, max_nodes)
+        return FlowMap(drawn.document | {"effect": change_effect(changes)})
+
+    def draw() -> FlowMap:
+        paths = snapshot_paths(context, snapshot_id)
+        # Puts that differ only in persistence are merged, unless that affects how they end.
+        traffic = paths.merged_by_persistence(recorded_puts(context, paths, by_persistence=True))
+        selection = _select_flows(context, paths, traffic, kind, name)
+        return FlowMap.of(paths, selection, (), queue, max_nodes)
+
     # Only the map of all flows is cached.
-    settings = context.settings
-    key = ("flows", request.snapshot_id, unfold, settings.exit, settings.algorithm)
-    return context.cached(key, TRAFFIC_TABLES, lambda: _draw_snapshot(context, request))
+    key = ("flows", snapshot_id, unfold, context.settings.exit, context.settings.algorithm)
+    return draw() if kind else context.cached(key, TRAFFIC_TABLES, draw)
 
 
-@dataclass(frozen=True, slots=True)
-class _MapRequest:
-    """What a flow map shows. `kind` and `name` are as in `draw_flows`."""
-
-    snapshot_id: str
-    kind: str
-    name: str
-    max_nodes: int
-
-    @property
-    def queue(self) -> str:
-        return self.name if self.kind == c.QUEUE else ""
-
-
-def _draw_snapshot(context: Context, request: _MapRequest) -> FlowMap:
-    paths = snapshot_paths(context, request.snapshot_id)
-    # Puts that differ only in persistence are merged, unless that affects how they end.
-    traffic = paths.merged_by_persistence(recorded_puts(context, paths, by_persistence=True))
-    selection = _select_flows(context, paths, traffic, request.kind, request.name)
-    return FlowMap.of(paths, selection, (), request.queue, request.max_nodes)
-
-
-def _draw_change(context: Context, request: _MapRequest, change: Sequence[str]) -> FlowMap:
-    """Build the diagram of flows after a what-if change, with their amounts before it.
-
-    If the request selects an object or a cause, its flows are drawn. Otherwise the diagram has only
-    the flows that the change alters.
-    """
-    paths = snapshot_paths(context, request.snapshot_id)
-    effect, traffic = _effect_and_traffic(context, request.snapshot_id, change)
-
-    if request.kind:
-        selection = _select_flows(context, paths, traffic, request.kind, request.name)
+def _changed_flows(
+    context: Context, paths: Paths, change: Sequence[str], kind: str, name: str
+) -> tuple[Selection, Sequence[FlowChange]]:
+    """Compare the flows of an object or a cause, or else all that a what-if change alters."""
+    effect, traffic = _effect_and_traffic(context, paths.network.snapshot_id, change)
+    if kind:
+        selection = _select_flows(context, paths, traffic, kind, name)
         weights = {flow.put: messages for flow, messages in selection.flows}
-        changes = _compare(effect, weights, traffic)
-    else:
-        changes, left_out = _altered_flows(effect, traffic)
-        # The selection's flows are filled in below.
-        selection = Selection((), is_recorded=bool(traffic), not_followed=left_out)
+        return selection, _compare(effect, weights, traffic)
 
-    before = [(compared.before, compared.messages) for compared in changes]
-    after = [(compared.after, compared.messages) for compared in changes]
-    drawn = FlowMap.of(
-        paths, replace(selection, flows=after), before, request.queue, request.max_nodes
-    )
-    return FlowMap(drawn.document | {"effect": change_effect(changes)})
-
-
-def _altered_flows(
-    effect: Effect, traffic: Mapping[Put, float]
-) -> tuple[Sequence[FlowChange], int]:
-    """Return the flows that a change alters, and the number of puts that were not compared.
-
-    Without traffic, a sample of the possible puts that the change can affect is compared.
-    """
-    weights, left_out = (traffic, 0) if traffic else sample_puts(effect.possible_puts())
-    return [change for change in _compare(effect, weights, traffic) if change.is_changed], left_out
+    # Without traffic, a sample of the possible puts that the change can affect is compared.
+    puts, left_out = (traffic, 0) if traffic else sample_puts(effect.possible_puts())
+    altered = [compared for compared in _compare(effect, puts, traffic) if compared.is_changed]
+    # The caller fills in the selection's flows.
+    return Selection((), is_recorded=bool(traffic), not_followed=left_out), altered
 
 
 def _compare(
@@ -484,26 +449,26 @@ def _select_flows(
     if not kind:
         return all_flows(paths, traffic)
     if kind == "cause":
-        cause = _cause_by_number(context, paths.network.snapshot_id, name)
-        return flows_of_cause(paths, traffic, cause)
+        snapshot_id = paths.network.snapshot_id
+        for number, cause in enumerate(diagnose_snapshot(context, snapshot_id).causes, 1):
+            if str(number) == name:
+                return flows_of_cause(paths, traffic, cause)
+        raise UsageError(f"snapshot {snapshot_id} has no cause number {name}")
     if kind == c.TOPIC:
         return _flows_of_topic(paths, traffic, name)
     if kind in (c.QUEUE, c.CHANNEL, c.QMGR):
         flows, _, left_out = flows_through(paths, traffic, kind, name)
         return Selection.of(flows, traffic, left_out)
-    if kind == c.REASON:
-        return _flows_where(
-            paths, traffic, lambda flow: any(str(ending.reason) == name for ending in flow.problems)
-        )
-    return _flows_where(paths, traffic, lambda flow: _starts_or_ends_in(paths, flow, name))
 
+    def is_wanted(flow: Flow) -> bool:
+        """Return whether a flow meets the reason code, or starts or ends in the cluster."""
+        if kind == c.REASON:
+            return any(str(ending.reason) == name for ending in flow.problems)
+        qmgrs = {flow.put.qmgr, *(ending.qmgr for ending in flow.endings)}
+        return any(name in paths.network.snapshot.clusters(qmgr) for qmgr in qmgrs)
 
-def _cause_by_number(context: Context, snapshot_id: str, wanted: str) -> Finding:
-    causes = diagnose_snapshot(context, snapshot_id).causes
-    for number, finding in enumerate(causes, 1):
-        if str(number) == wanted:
-            return finding
-    raise UsageError(f"snapshot {snapshot_id} has no cause number {wanted}")
+    every = all_flows(paths, traffic)
+    return replace(every, flows=[(flow, weight) for flow, weight in every.flows if is_wanted(flow)])
 
 
 def _flows_of_topic(paths: Paths, traffic: Mapping[Put, float], name: str) -> Selection:
@@ -518,16 +483,3 @@ def _flows_of_topic(paths: Paths, traffic: Mapping[Put, float], name: str) -> Se
 
     possible = entry_points(paths.network, select=senders_of_topic)
     return Selection.of(paths.flows(recorded or possible), traffic)
-
-
-def _flows_where(
-    paths: Paths, traffic: Mapping[Put, float], is_wanted: Callable[[Flow], bool]
-) -> Selection:
-    every = all_flows(paths, traffic)
-    wanted = [(flow, weight) for flow, weight in every.flows if is_wanted(flow)]
-    return replace(every, flows=wanted)
-
-
-def _starts_or_ends_in(paths: Paths, flow: Flow, cluster: str) -> bool:
-    qmgrs = {flow.put.qmgr, *(ending.qmgr for ending in flow.endings)}
-    return any(cluster in paths.network.snapshot.clusters(qmgr) for qmgr in qmgrs)

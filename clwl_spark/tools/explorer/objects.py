@@ -57,13 +57,13 @@ from clwl_spark.tools.diagnose.estate import diagnose_snapshot
 from clwl_spark.tools.lint import command as lint
 from clwl_spark.tools.report.estate import (
     IS_SENDER,
-    STATES,
     Document,
     EstateMap,
     Inventory,
     cluster_sender_row,
     map_estate,
     sender_channels,
+    worst_state_first,
 )
 from clwl_spark.tools.report.history import routed_endings
 from clwl_spark.tools.report.lake_paths import snapshot_paths
@@ -138,9 +138,13 @@ def lake_contents(context: Context) -> LakeContents:
     # read cheaply, `states` is None, and the hash changes every minute instead.
     version = hashlib.sha256(repr((states or time.time() // 60, heads)).encode()).hexdigest()[:16]
     latest_start = usable[-1].valid_from if usable else None
+    rows = []
+    for head in heads:
+        start = optional_timestamp(optional_datetime(head.valid_from))
+        rows.append({c.SNAPSHOT_ID: head.snapshot_id, c.VALID_FROM: start, c.STATUS: head.status})
     return LakeContents(
         version,
-        [_snapshot_row(head.snapshot_id, head.valid_from, head.status) for head in heads],
+        rows,
         usable[-1].snapshot_id if usable else None,
         context.cache(_Ends).get(version, lambda: _end_of_lake(context, latest_start)),
         lake.exists(MESSAGES.name),
@@ -164,11 +168,6 @@ def _end_of_lake(context: Context, latest_start: int | None) -> str | None:
     last_put = covered_period(lake, MESSAGES.name).last_put if lake.exists(MESSAGES.name) else None
     last = max(latest_start, to_epoch_micros(last_put)) if last_put else latest_start
     return format_micros((last // SECOND + 1) * SECOND)
-
-
-def _snapshot_row(snapshot_id: str, valid_from: int | None, status: str | None) -> Row:
-    start = optional_timestamp(optional_datetime(valid_from))
-    return {c.SNAPSHOT_ID: snapshot_id, c.VALID_FROM: start, c.STATUS: status}
 
 
 @dataclass(frozen=True)
@@ -197,7 +196,15 @@ def snapshot_overview(
 ) -> Overview:
     """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
     objects = snapshot_inventory(context, snapshot, changes)
-    problems = _problem_lists(context, objects)
+    suspended = [row for rows in objects.receivers.values() for row in rows if row[c.SUSPENDED]]
+    disabled = objects.rows(QUEUES, (pc.field(c.CLUSTER) != "") & ~pc.field(c.PUT_ENABLED))
+    problems = {
+        "channels": _unhealthy_channels(context, objects),
+        "suspended": _distinct_per_qmgr(suspended, c.CLUSTER),
+        "put_disabled": _distinct_per_qmgr(disabled, c.QUEUE),
+        "without_reader": _cluster_queues_without_reader(objects),
+        "ended": [{c.QMGR: qmgr} for qmgr in sorted(objects.index.ended)],
+    }
     totals = {"queue_managers": len(objects.receivers)}
     totals |= {name: len(rows) for name, rows in problems.items()}
     first_rows = {name: rows[:_MAX_ROWS] for name, rows in problems.items()}
@@ -206,20 +213,6 @@ def snapshot_overview(
     verdict = {} if changes else diagnose_snapshot(context, name).assessment.to_json()
     details: Row = verdict | first_rows
     return Overview(snapshot_id=name, clusters=clusters, totals=totals, **details)
-
-
-def _problem_lists(context: Context, objects: Inventory) -> dict[str, list[Row]]:
-    channels = _unhealthy_channels(context, objects)
-    without_reader = _cluster_queues_without_reader(objects)
-    suspended = [row for rows in objects.receivers.values() for row in rows if row[c.SUSPENDED]]
-    disabled = objects.rows(QUEUES, (pc.field(c.CLUSTER) != "") & ~pc.field(c.PUT_ENABLED))
-    return {
-        "channels": channels,
-        "suspended": _distinct_per_qmgr(suspended, c.CLUSTER),
-        "put_disabled": _distinct_per_qmgr(disabled, c.QUEUE),
-        "without_reader": without_reader,
-        "ended": [{c.QMGR: qmgr} for qmgr in sorted(objects.index.ended)],
-    }
 
 
 def _cluster_row(name: str, members: dict[str, bool]) -> Row:
@@ -322,7 +315,7 @@ def describe_qmgr(
 ) -> QueueManagerDetails:
     """List what a queue manager defines. The lists are empty if the snapshot does not have it."""
     objects = snapshot_inventory(context, snapshot, changes)
-    channels = _point_to_point(context, objects)
+    channels = sorted(_point_to_point(context, objects), key=worst_state_first)
     is_on_qmgr = pc.field(c.QMGR) == name
     senders = _still_sending(objects, objects.rows(CHANNEL_STATUS, is_on_qmgr & IS_SENDER))
     return QueueManagerDetails(
@@ -330,14 +323,10 @@ def describe_qmgr(
         name in objects.index.ended,
         objects.receivers.get(name, []),
         sorted(senders, key=lambda sender: -STATUS_TIERS.get(sender[c.STATUS], 0)),
-        _worst_first([row for row in channels if name in (row[c.QMGR], row[c.DEST_QMGR])]),
+        [row for row in channels if name in (row[c.QMGR], row[c.DEST_QMGR])],
         objects.with_status(objects.rows(QUEUES, is_on_qmgr)),
         objects.rows(TOPICS, is_on_qmgr),
     )
-
-
-def _worst_first(channels: list[Row]) -> list[Row]:
-    return sorted(channels, key=lambda channel: STATES.index(channel["state"]))
 
 
 @dataclass(frozen=True)
@@ -359,20 +348,15 @@ def describe_object(
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
     puts = (put for put in first_hop_traffic(context).puts if put[c.OBJECT_NAME] == name)
     senders = Counter(sum_by((put[c.QMGR], put["messages"]) for put in puts))
-    # Add the queue managers that could put to it. Adding 0 keeps the counts of those that did.
-    senders.update(dict.fromkeys(_possible_senders(objects, [*queues, *topics]), 0))
+    # Add the queue managers that could put to it: the members of its clusters, and then its hosts.
+    definitions = [*queues, *topics]
+    for cluster in sorted({row[c.CLUSTER] for row in definitions}):
+        senders.update(dict.fromkeys(objects.members.get(cluster, ()), 0))
+    senders.update({row[c.QMGR]: 0 for row in definitions})  # Adding 0 keeps the counts.
     likely = [
         {c.QMGR: qmgr, "messages": messages} for qmgr, messages in senders.most_common(_MAX_MATCHES)
     ]
     return ObjectDetails(name, queues, topics, likely)
-
-
-def _possible_senders(objects: Inventory, definitions: list[Row]) -> list[str]:
-    """Return the queue managers that could put to an object: cluster members, then its hosts."""
-    qmgrs: list[str] = []
-    for cluster in sorted({row[c.CLUSTER] for row in definitions}):
-        qmgrs += objects.members.get(cluster, ())
-    return qmgrs + [row[c.QMGR] for row in definitions]
 
 
 @dataclass(frozen=True)
@@ -398,7 +382,7 @@ def describe_channel(
     senders = [sender for sender in _point_to_point(context, objects) if sender[c.CHANNEL] == name]
     statuses = _still_sending(objects, objects.rows(CHANNEL_STATUS, has_name & IS_SENDER))
     senders += map(cluster_sender_row, statuses)
-    return ChannelDetails(name, definitions, _worst_first(senders))
+    return ChannelDetails(name, definitions, sorted(senders, key=worst_state_first))
 
 
 @dataclass(frozen=True, slots=True)

@@ -326,13 +326,10 @@ def _ends_of_cause(context: Context, cause_id: str) -> tuple[TimeSpan, Column] |
     if not flows:
         return None
     endings = {(flow.disposition, *flow.cause.stored) for flow in flows}
-    return _span_of_puts(flows), reduce(Column.__or__, map(_ends_with, endings))
-
-
-def _span_of_puts(flows: Sequence[RoutedFlow]) -> TimeSpan:
     first = min(flow.first_put for flow in flows)
     last = max(flow.last_put for flow in flows)
-    return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+    span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
+    return span, reduce(Column.__or__, map(_ends_with, endings))
 
 
 def _first_ends(completed: CompletedHops, condition: Column, limit: int) -> list[Row]:

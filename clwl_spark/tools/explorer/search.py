@@ -75,32 +75,22 @@ def _searchable_codes(upper: str) -> list[Row]:
 
 
 def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
+    puts = first_hop_traffic(context).puts
+    published = [put[c.OBJECT_NAME] for put in puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC]
     # `receivers` is keyed by queue manager, and `members` by cluster.
     names_by_kind = {
         c.QMGR: objects.receivers,
         c.QUEUE: pc.unique(objects.table(QUEUES)[c.QUEUE]).to_pylist(),
-        c.TOPIC: _topic_strings(context, objects),
+        c.TOPIC: {*objects.table(TOPICS)[c.TOPICSTR].to_pylist(), *published},
         c.CLUSTER: objects.members,
     }
     for kind, names in names_by_kind.items():
         yield from ({"kind": kind, "name": name} for name in names if name)
     others = objects.table(MESSAGE_CHANNELS).select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist()
     receivers = list(chain.from_iterable(objects.receivers.values()))
-    yield from _searchable_channels([*others, *receivers])
+    owners = {row[c.CHANNEL]: row[c.QMGR] for row in (*others, *receivers) if row[c.CHANNEL]}
+    yield from ({"kind": c.CHANNEL, "name": name, c.QMGR: qmgr} for name, qmgr in owners.items())
     yield from _searchable_hosts(receivers, others)
-
-
-def _topic_strings(context: Context, objects: Inventory) -> set[str]:
-    puts = first_hop_traffic(context).puts
-    published = [put[c.OBJECT_NAME] for put in puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC]
-    return {*objects.table(TOPICS)[c.TOPICSTR].to_pylist(), *published}
-
-
-def _searchable_channels(definitions: list[Row]) -> Iterator[Row]:
-    owners = {row[c.CHANNEL]: row[c.QMGR] for row in definitions}
-    for channel, qmgr in owners.items():
-        if channel:
-            yield {"kind": c.CHANNEL, "name": channel, c.QMGR: qmgr}
 
 
 def _searchable_hosts(receivers: list[Row], other_channels: list[Row]) -> Iterator[Row]:

@@ -133,7 +133,14 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     for merged in merged_causes:
         flows = _flows_that_met(merged.causes, in_period)
         if flows:
-            finding = _counted_in_period(merged, flows, routed, totals)
+            # Clear the finding's own counts, so that only the period's routed messages count.
+            finding = replace(
+                merged.finding or _describe(flows),
+                flows=_affected(flows, totals),
+                counted=(),
+                recorded=0,
+                applications=routed.applications.meeting(cause.stored for cause in merged.causes),
+            )
             snapshot_id = present.catalog.in_force(_last_put(flows)) if present else None
             listed.append(ListedCause(finding, merged.standing, flows, snapshot_id))
         elif merged.standing.status == Status.BROKEN:
@@ -141,7 +148,11 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
             finding = merged.finding or _describe(_flows_that_met(merged.causes, later))
             listed.append(ListedCause(finding, merged.standing, flows))
 
-    return sorted([*listed, *_unmet_findings(findings, merged_causes)], key=_rank)
+    # A fault that the latest diagnosis found is broken, even if no message has met it.
+    met = {id(merged.finding) for merged in merged_causes}
+    broken = Standing(Status.BROKEN)
+    listed += [ListedCause(finding, broken) for finding in findings if id(finding) not in met]
+    return sorted(listed, key=_rank)
 
 
 def _merge_causes(
@@ -181,44 +192,8 @@ def _flows_that_met(causes: Iterable[RootCause], by_cause: _FlowsByCause) -> lis
     return [flow for cause in causes for flow in by_cause.get(cause, ())]
 
 
-def _counted_in_period(
-    merged: _MergedCauses,
-    flows: Sequence[RoutedFlow],
-    routed: RoutedEndings,
-    totals: Mapping[PutNames, float],
-) -> Finding:
-    """Return the finding for one entry of the report, with the puts and messages of the period.
-
-    The text comes from the latest snapshot's finding, or without one from `flows`. That finding's
-    own counts (`counted`, `recorded`) are cleared, so that only the routed `flows` count. `totals`
-    has the number of all messages of each put.
-    """
-    return replace(
-        merged.finding or _describe(flows),
-        flows=_affected(flows, totals),
-        counted=(),
-        recorded=0,
-        applications=routed.applications.meeting(cause.stored for cause in merged.causes),
-    )
-
-
 def _last_put(flows: Iterable[RoutedFlow]) -> int:
     return max((flow.last_put for flow in flows), default=0)
-
-
-def _unmet_findings(
-    findings: Sequence[Finding], merged_causes: Sequence[_MergedCauses]
-) -> list[ListedCause]:
-    """List as broken the faults that the latest diagnosis found, but that no message has met.
-
-    These are the `findings` that none of `merged_causes` refers to.
-    """
-    met = {id(merged.finding) for merged in merged_causes}
-    return [
-        ListedCause(finding, Standing(Status.BROKEN))
-        for finding in findings
-        if id(finding) not in met
-    ]
 
 
 def _problems_by_cause(flows: Iterable[RoutedFlow]) -> dict[RootCause, list[RoutedFlow]]:

@@ -174,12 +174,10 @@ class Funnel:
     Attributes:
         candidates: the number before the first rule.
         eliminated: by rule number, as in route_candidates.eliminated_by.
-        messages: the number that had any candidates.
     """
 
     candidates: int = 0
     eliminated: Mapping[int, int] = field(default_factory=dict)
-    messages: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, topic_string
-from clwl_spark.rows import Row, pick, sum_by
+from clwl_spark.rows import Row, only_keys, pick, sum_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.wording import elimination_reasons
 
@@ -114,14 +114,12 @@ class _Drawing:
             # No stop has this ending, or its share is infinite, as in a loop that no message
             # leaves. Draw all of it at the last hop of its path.
             if not is_located:
-                nodes = {self._last_node(flow, ending): 1.0}
+                hops = flow.path_to(ending)
+                last = self._node(hops[-1].place if hops else flow.put)
+                nodes = {last["id"]: 1.0}
                 total = 1.0
             for node, part in nodes.items():
                 self._endings[node][ending] += weight * share * part / total
-
-    def _last_node(self, flow: Flow, ending: Ending) -> int:
-        hops = flow.path_to(ending)
-        return int(self._node(hops[-1].place if hops else flow.put)["id"])
 
     def _connect(
         self, put: Put, transfer: Transfer, share: float, flow_hops: Mapping[Put, FlowHop]
@@ -356,7 +354,20 @@ def map_streams(paths: Paths | None, streams: Sequence[Stream], max_nodes: int) 
         _Column(index, _group_minor_nodes(streams, index, cluster_of, max_nodes))
         for index in range(len(_Ends._fields))
     ]
-    links, totals = _count_streams(streams, columns)
+    senders, queues, hosts = columns
+
+    links: _Amounts = defaultdict(float)
+    totals: _Amounts = defaultdict(float)
+    for stream in streams:
+        sender = senders.count(stream.nodes.sender, stream)
+        queue = queues.count(stream.nodes.queue, stream)
+        host = hosts.count(stream.nodes.host, stream)
+        # A stream that existed only before a change has no amount, and gets no link.
+        if stream.amount:
+            result = (host["disposition"], host["state"])
+            totals[result] += stream.amount
+            links[sender["id"], queue["id"], *result] += stream.amount
+            links[queue["id"], host["id"], *result] += stream.amount
     return {
         "columns": [list(column.rows.values()) for column in columns],
         "links": _amount_rows(links, "from", "to", "disposition", "state"),
@@ -395,25 +406,6 @@ class _Column:
 _Amounts = dict[tuple[str, ...], float]
 
 
-def _count_streams(
-    streams: Sequence[Stream], columns: Sequence[_Column]
-) -> tuple[_Amounts, _Amounts]:
-    senders, queues, hosts = columns
-    links: _Amounts = defaultdict(float)
-    totals: _Amounts = defaultdict(float)
-    for stream in streams:
-        sender = senders.count(stream.nodes.sender, stream)
-        queue = queues.count(stream.nodes.queue, stream)
-        host = hosts.count(stream.nodes.host, stream)
-        # A stream that existed only before a change has no amount, and gets no link.
-        if stream.amount:
-            result = (host["disposition"], host["state"])
-            totals[result] += stream.amount
-            links[sender["id"], queue["id"], *result] += stream.amount
-            links[queue["id"], host["id"], *result] += stream.amount
-    return links, totals
-
-
 def _amount_rows(amounts: _Amounts, *fields: str) -> list[Row]:
     """Return amounts as rows, worst state and largest first. `fields` name the parts of a key."""
 
@@ -441,7 +433,8 @@ def _streams(flows: Weighted) -> Iterator[Stream]:
     """Yield a diagram's sender-queue-host links with message counts, one per put and fate."""
     for flow, messages in flows:
         is_unsure = _rests_on_assumption(flow)
-        for ending, share in (*flow.endings.items(), *_failed_streamq_copies(flow)):
+        failed_copies = only_keys(flow.streamed, flow.problems)
+        for ending, share in (*flow.endings.items(), *failed_copies.items()):
             state = ending_state(ending)
             if is_unsure and state == "ok":
                 state = "unknown"
@@ -459,11 +452,6 @@ def _rests_on_assumption(flow: Flow) -> bool:
     return bool(flow.assumed) or any(
         problem.is_unknown and problem not in flow.endings for problem in flow.problems
     )
-
-
-def _failed_streamq_copies(flow: Flow) -> list[tuple[Ending, float]]:
-    problems = flow.problems
-    return [(ending, share) for ending, share in flow.streamed.items() if ending in problems]
 
 
 def _cluster_lookup(network: Network, streams: Sequence[Stream]) -> Callable[[_Node], str]:
@@ -499,11 +487,18 @@ def _group_minor_nodes(
     if len(ranked) <= max_nodes:
         return {node: node for node in ranked}
 
-    ranked = _with_few_troubled_first(ranked, max_nodes // 3)
+    # Many senders can hold messages for one cause. They must leave room for the busiest hosts.
+    troubled = [node for node in ranked if node.is_troubled]
+    demoted = set(troubled[max_nodes // 3 :])
+    ranked.sort(key=lambda node: node in demoted)
     group_of = _assign_groups(ranked, sizes, cluster_of)
-    named_count = _count_named(ranked, group_of, max_nodes)
-    drawn_as = {node: node for node in ranked[:named_count]}
-    drawn_as |= _merged_into_groups(ranked[named_count:], group_of)
+
+    # The first nodes take a line each, and so does each group into which the others are merged.
+    named = max_nodes
+    while named > 0 and named + len({group_of[node] for node in ranked[named:]}) > max_nodes:
+        named -= 1
+    drawn_as = {node: node for node in ranked[:named]}
+    drawn_as |= _merged_into_groups(ranked[named:], group_of)
     worst_first = sorted(drawn_as, key=lambda node: _STATES.index(node.state or "ok"))
     return pick(drawn_as, worst_first)
 
@@ -515,16 +510,6 @@ def _sizes_by_state(streams: Sequence[Stream], column: int) -> dict[_Node, list[
         # A host that a change relieves is as interesting as one that it loads.
         sizes[stream.nodes[column]][severity] += stream.amount + stream.before
     return sizes
-
-
-def _with_few_troubled_first(ranked: Sequence[_Node], most: int) -> list[_Node]:
-    """Move all but the first `most` troubled nodes to the end.
-
-    Many senders can hold messages for one cause. They must leave room for the busiest hosts.
-    """
-    troubled = [node for node in ranked if node.is_troubled]
-    demoted = set(troubled[most:])
-    return sorted(ranked, key=lambda node: node in demoted)
 
 
 def _assign_groups(
@@ -545,18 +530,6 @@ def _assign_groups(
         shown_cluster = cluster if cluster in busiest else ""
         groups[node] = _Node("", "", node.disposition, node.state, shown_cluster)
     return groups
-
-
-def _count_named(ranked: Sequence[_Node], group_of: Mapping[_Node, _Node], max_nodes: int) -> int:
-    """Return how many of the `ranked` nodes can be drawn singly in a column of `max_nodes` lines.
-
-    The first nodes take a line each. The others are merged into their groups, and each group takes
-    a line too.
-    """
-    count = max_nodes
-    while count > 0 and count + len({group_of[node] for node in ranked[count:]}) > max_nodes:
-        count -= 1
-    return count
 
 
 def _merged_into_groups(
@@ -594,12 +567,17 @@ class _Instance:
         are the queue managers that choose among the instances.
         """
         channels = [{c.CHANNEL: name, c.CLWLWGHT: weight} for name, weight in sorted(self.weights)]
+        eliminated = []
+        commonest_first = sorted(self.eliminated_on.items(), key=lambda item: -len(item[1]))
+        for (rule, why), senders in commonest_first:
+            names = "" if senders == all_senders else join_names(senders)
+            eliminated.append({"rule": rule, "why": why, "senders": names})
         return {
             c.QMGR: host,
             "amount": round(self.messages, _DIGITS),
             "share": round(self.messages / total, _DIGITS),
             "channels": channels,
-            "eliminated": _elimination_rows(self.eliminated_on, all_senders),
+            "eliminated": eliminated,
         }
 
 
@@ -612,7 +590,11 @@ def queue_split(name: str, flows: Weighted, algorithm: Algorithm) -> list[Row]:
     hops, amounts = _choices_among_instances(name, flows)
     instances: dict[str, _Instance] = defaultdict(_Instance)
     for put, hop in hops.items():
-        _add_routes(instances, hop, amounts[put])
+        for route in hop.routes:
+            instance = instances[route[c.DEST_QMGR]]
+            instance.messages += amounts[put] * (route[EXPECTED_SHARE] or 0.0)
+            if not route[c.IS_LOCAL]:
+                instance.weights.add((route[c.CHANNEL], route[c.CLWLWGHT]))
         _add_eliminations(instances, hop, algorithm)
 
     total = sum(amounts.values()) or 1.0
@@ -633,27 +615,15 @@ def _choices_among_instances(name: str, flows: Weighted) -> tuple[dict[Put, Hop]
     amounts: dict[Put, float] = defaultdict(float)
     for flow, messages in flows:
         for hop, visits in zip(flow.hops, flow.visits, strict=True):
-            if _chooses_instance(hop, name):
+            is_to_queue = hop.plan[c.KIND] == PlanKind.QUEUE and hop.plan[c.RESOLVED_OBJECT] == name
+            # For a message that arrives over a cluster channel and stays, its sender has chosen.
+            stays_after_arrival = hop.place.via == Via.CLUSTER and all(
+                route[c.IS_LOCAL] for route in hop.routes
+            )
+            if is_to_queue and not stays_after_arrival:
                 hops[hop.place] = hop
                 amounts[hop.place] += messages * min(visits, 1.0)  # A loop counts once.
     return hops, amounts
-
-
-def _chooses_instance(hop: Hop, name: str) -> bool:
-    is_to_queue = hop.plan[c.KIND] == PlanKind.QUEUE and hop.plan[c.RESOLVED_OBJECT] == name
-    # For a message that arrives over a cluster channel and stays there, its sender has chosen.
-    stays_after_arrival = hop.place.via == Via.CLUSTER and all(
-        route[c.IS_LOCAL] for route in hop.routes
-    )
-    return is_to_queue and not stays_after_arrival
-
-
-def _add_routes(instances: Mapping[str, _Instance], hop: Hop, messages: float) -> None:
-    for route in hop.routes:
-        instance = instances[route[c.DEST_QMGR]]
-        instance.messages += messages * (route[EXPECTED_SHARE] or 0.0)
-        if not route[c.IS_LOCAL]:
-            instance.weights.add((route[c.CHANNEL], route[c.CLWLWGHT]))
 
 
 def _add_eliminations(instances: Mapping[str, _Instance], hop: Hop, algorithm: Algorithm) -> None:
@@ -664,19 +634,3 @@ def _add_eliminations(instances: Mapping[str, _Instance], hop: Hop, algorithm: A
         host = candidate[c.DEST_QMGR]
         if why and host not in chosen:
             instances[host].eliminated_on[candidate[c.ELIMINATED_BY], why].add(sender)
-
-
-def _elimination_rows(
-    senders_by_reason: Mapping[tuple[int, str], set[str]], all_senders: set[str]
-) -> list[Row]:
-    """Return JSON rows on why one host is eliminated, the reason with the most senders first.
-
-    `senders_by_reason` has the senders for each rule number and explanation. A row names them,
-    unless they are `all_senders`.
-    """
-    rows = []
-    for rule, why in sorted(senders_by_reason, key=lambda reason: -len(senders_by_reason[reason])):
-        senders = senders_by_reason[rule, why]
-        names = "" if senders == all_senders else join_names(senders)
-        rows.append({"rule": rule, "why": why, "senders": names})
-    return rows

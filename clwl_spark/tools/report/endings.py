@@ -157,7 +157,9 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
     completed = complete_hops(read_counts(lake, width))
     collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)
-    by_flow = _flow_query(counts)
+    # Flagging the puts with a doubt needs a join, which is left out if there is no doubt.
+    has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
+    by_flow = _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
     frames = {
         "counted_current": completed.hops,
         HOP_ENDINGS.name: completed.endings(),
@@ -173,7 +175,10 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
         period,
         counts,
         sorted(_as_flow(row) for row in flows),
-        sorted(_as_bar(row) for row in bars),
+        sorted(
+            Bar(RootCause(*cause), progress, start, count)
+            for *cause, progress, start, count in bars
+        ),
         width,
         read_outages(completed.source),
         read_basis(lake, period, read_trust(completed.source, counts)),
@@ -195,26 +200,11 @@ def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
     return by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set)
 
 
-def _flow_query(counts: DispositionCounts) -> str:
-    """Return the SQL that sums messages by put and ending, and flags the puts that have a doubt.
-
-    The flag needs a join, which is left out if `counts` show no doubt.
-    """
-    has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
-    return _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
-
-
 def _as_flow(row: Sequence[Any]) -> RoutedFlow:
     """Convert a row of `_BY_FLOW`, whose columns are in the order of the record's fields."""
     state, kind, cause_qmgr, cause_object, qmgr, name, object_qmgr, object_type, *ending = row
     cause = RootCause(state, kind, cause_qmgr, cause_object)
     return RoutedFlow(cause, (qmgr, name, object_qmgr, object_type), *ending)
-
-
-def _as_bar(row: Sequence[Any]) -> Bar:
-    """Convert a row of `_BY_TIME`."""
-    *cause, progress, start, messages = row
-    return Bar(RootCause(*cause), progress, start, messages)
 
 
 def _doubted_puts(completed: CompletedHops) -> DataFrame:

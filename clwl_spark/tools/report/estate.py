@@ -174,7 +174,7 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
     """Build the overview map: queue managers grouped by cluster, marked with their problems."""
     senders = sender_channels(network)
     channels = _rated_by_findings([*senders, *map(cluster_sender_row, objects.unhealthy)], findings)
-    channels.sort(key=_worst_state_first)
+    channels.sort(key=worst_state_first)
     group_of = _group_qmgrs(objects, network, senders)
     states = _worst_state_by_qmgr(network, group_of, findings, channels)
     members = _members_by_group(objects, group_of, states)
@@ -188,7 +188,7 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
     )
 
 
-def _worst_state_first(row: Row) -> int:
+def worst_state_first(row: Row) -> int:
     return STATES.index(row["state"])
 
 
@@ -236,7 +236,7 @@ def _group_row(objects: Inventory, group: _Group, members: Sequence[Row]) -> Row
         "kind": group.kind,
         "clusters": group.clusters,
         "size": size,
-        "members": sorted(members, key=_worst_state_first),
+        "members": sorted(members, key=worst_state_first),
     }
 
 
@@ -255,7 +255,13 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
         for qmgr in members:
             clusters[qmgr].add(cluster)
     # A queue manager in no cluster is grouped by the clusters that sender channels link it to.
-    reached = _clusters_at_other_ends(senders, clusters)
+    reached: defaultdict[str, set[str]] = defaultdict(set)
+    for sender in senders:
+        qmgr = sender[c.QMGR]
+        dest = sender[c.DEST_QMGR]
+        if dest:
+            reached[qmgr] |= clusters[dest]
+            reached[dest] |= clusters[qmgr]
 
     kind_by_cluster_count = {0: "outside", 1: "cluster"}
     # Every end of a sender channel starts as a partner. The loop regroups those in the snapshot.
@@ -264,19 +270,6 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
         kind = kind_by_cluster_count.get(len(clusters[qmgr]), "gateway")
         groups[qmgr] = _Group(kind, tuple(sorted(clusters[qmgr] or reached[qmgr])))
     return groups
-
-
-def _clusters_at_other_ends(
-    senders: Iterable[Row], clusters: defaultdict[str, set[str]]
-) -> defaultdict[str, set[str]]:
-    reached: defaultdict[str, set[str]] = defaultdict(set)
-    for sender in senders:
-        qmgr = sender[c.QMGR]
-        dest = sender[c.DEST_QMGR]
-        if dest:
-            reached[qmgr] |= clusters[dest]
-            reached[dest] |= clusters[qmgr]
-    return reached
 
 
 def _worst_state_by_qmgr(

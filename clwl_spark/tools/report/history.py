@@ -84,7 +84,12 @@ class History:
         is replaced in two cases: a fault of the period may have been repaired since, or the latest
         snapshot has a new fault although all the period's messages arrived.
         """
-        faults = self._faults()
+        # A lower impact is worse, so this selects HARM and UNREAD.
+        faults = [
+            cause
+            for cause in self.causes
+            if not cause.finding.accepted and cause.finding.impact <= Impact.UNREAD
+        ]
         harms = [fault for fault in faults if fault.finding.impact == Impact.HARM]
         may_be_repaired = any(fault.standing.status != Status.BROKEN for fault in faults)
         has_only_new_harm = bool(harms) and not self.not_arrived
@@ -97,15 +102,6 @@ class History:
         if self.not_arrived or self.routed.counts.delays.messages:
             text += f" {self._describe_arrivals()}"
         return self._verdict_now(harms, diagnosis.assessment, text)
-
-    def _faults(self) -> list[ListedCause]:
-        """Return the causes that stop messages or leave them unread, except the accepted ones."""
-        # A lower impact is worse, so this selects HARM and UNREAD.
-        return [
-            cause
-            for cause in self.causes
-            if not cause.finding.accepted and cause.finding.impact <= Impact.UNREAD
-        ]
 
     def _describe_arrivals(self) -> str:
         counts = self.routed.counts
@@ -269,7 +265,13 @@ def read_history(
     present = None
     if paths:
         present = _read_present(context, routed, paths, accepted, owns_paths=owns_paths)
-    return History(routed, present, _list_marked(routed, present, accepted), account, coverage)
+    causes = []
+    for cause in list_causes(routed, present):
+        # One entry can cover several stored causes: those that its messages met, and those that
+        # its diagnosis names. All of them must be accepted.
+        covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
+        causes.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
+    return History(routed, present, causes, account, coverage)
 
 
 def _read_present(
@@ -338,19 +340,6 @@ def _marked(
     if not failing_puts <= accepted_puts:
         return finding
     return replace(finding, accepted=True, summary=f"{finding.summary} This failure is accepted.")
-
-
-def _list_marked(
-    routed: RoutedEndings, present: Present | None, accepted: _AcceptedFlows
-) -> list[ListedCause]:
-    """List the period's causes, and mark those whose failures the user has all accepted."""
-    marked = []
-    for cause in list_causes(routed, present):
-        # One entry can cover several stored causes: those that its messages met, and those that
-        # its diagnosis names. All of them must be accepted.
-        covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
-        marked.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
-    return marked
 
 
 def _latest_traffic(context: Context, valid_from: int, *, is_empty: bool) -> Context | None:

@@ -79,14 +79,10 @@ def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Ro
 
 
 def _json_rows(frame: DataFrame) -> list[Row]:
-    return list(map(_as_json, to_arrow(frame).to_pylist()))
-
-
-def _as_json(row: Row) -> Row:
-    return {
-        column: format_timestamp(value) if isinstance(value, datetime) else value
-        for column, value in row.items()
-    }
+    return [
+        {name: format_timestamp(x) if isinstance(x, datetime) else x for name, x in row.items()}
+        for row in to_arrow(frame).to_pylist()
+    ]
 
 
 def _thinned(points: list[Row]) -> list[Row]:

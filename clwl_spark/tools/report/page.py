@@ -84,8 +84,10 @@ def route_findings(data: ReportData) -> list[Finding]:
 
 def _all_findings(data: ReportData) -> Iterator[Finding]:
     def of_record(describe: Callable[[_Found], Finding], record: _Found) -> Finding:
-        finding = describe(_without_default_snapshot(record, data.head.newest))
-        return _with_via_option(finding, record, data)
+        # The newest snapshot is the default, so the suggested command needs no --snapshot for it.
+        if record.snapshot_id == data.head.newest:
+            record = replace(record, snapshot_id="")
+        return _with_via_option(describe(record), record, data)
 
     # `failed_choices` covers every hop, and the rows of `failures` only the first.
     for failure in data.failed_choices or data.failures.rows:
@@ -113,16 +115,6 @@ def _with_via_option(finding: Finding, record: _OnPut, data: ReportData) -> Find
     if finding.confirm and is_received:
         return replace(finding, confirm=f"{finding.confirm} --via CLUSTER")
     return finding
-
-
-def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
-    """Return a report finding with no snapshot name if that is the newest, hence the default.
-
-    The commands suggested for the finding then need no --snapshot.
-
-    `newest` is the name of the latest valid snapshot.
-    """
-    return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
 def _failed_puts_finding(failure: FailedPuts) -> Finding:
@@ -263,11 +255,7 @@ def _channel_finding(kind: SurpriseKind, usage: ChannelFinding, sentence: str) -
     return _surprise(kind, display_name(usage.channel), usage.messages, text, ask)
 
 
-def _explain_command(
-    finding: Deviation | ChannelFinding | FailedPuts,
-    object_qmgr: str = "",
-    snapshot_id: str = "",
-) -> str:
+def _explain_command(finding: _OnPut, object_qmgr: str = "", snapshot_id: str = "") -> str:
     names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
     if any(name and display_name(name, len(name)) != name for name in names):
         return ""

@@ -108,7 +108,16 @@ def read_failures(lake: TableSource, aggregate: OutcomeSums, failed: int) -> Fai
     """
     top = _failed_puts(aggregate) if failed else ()
     others = failed - sum(failure.messages for failure in top)
-    return Failures(top, others, _count_rejects_by_error(lake), _count_out_of_order(aggregate))
+
+    error = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
+    rejects = lake.read_or_empty(REJECTED_MESSAGES.name)
+    by_error = rejects.groupBy(error).agg(F.count(F.lit(1)).alias(COUNT))
+    rejected = by_error.orderBy(F.desc(COUNT), c.ERROR).collect()
+
+    late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
+    by_qmgr = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
+    out_of_order = by_qmgr.orderBy(F.desc(OUT_OF_ORDER), c.QMGR).limit(TOP_SENDERS).collect()
+    return Failures(top, others, dict(rejected), dict(out_of_order))
 
 
 def _failed_puts(aggregate: OutcomeSums) -> tuple[FailedPuts, ...]:
@@ -133,23 +142,6 @@ def _failed_puts(aggregate: OutcomeSums) -> tuple[FailedPuts, ...]:
         )
         for row in rows
     )  # fmt: skip
-
-
-def _count_rejects_by_error(lake: TableSource) -> dict[str, int]:
-    errors = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
-    counts = (
-        lake.read_or_empty(REJECTED_MESSAGES.name)
-        .groupBy(errors)
-        .agg(F.count(F.lit(1)).alias(COUNT))
-    )
-    return {row[c.ERROR]: row[COUNT] for row in counts.orderBy(F.desc(COUNT), c.ERROR).collect()}
-
-
-def _count_out_of_order(aggregate: OutcomeSums) -> dict[str, int]:
-    late = aggregate.rows.where(F.col(OUT_OF_ORDER) > 0)
-    counts = late.groupBy(c.QMGR).agg(F.sum(OUT_OF_ORDER).alias(OUT_OF_ORDER))
-    top = counts.orderBy(F.desc(OUT_OF_ORDER), c.QMGR).limit(TOP_SENDERS)
-    return {row[c.QMGR]: row[OUT_OF_ORDER] for row in top.collect()}
 
 
 _DEFAULTS: Final = RouteOptions()

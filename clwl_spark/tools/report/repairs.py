@@ -28,7 +28,7 @@ from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.routing.paths.root_causes import at_root
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import NOT_PREDICTED
@@ -87,7 +87,12 @@ def check_repair(
             return Standing(Status.UNPROVEN, why)
         # An application that used a wrong name may have been corrected since. No snapshot shows
         # that, and its old puts would still fail.
-        if has_stopped and _is_misnamed_by_application(failed):
+        is_misnamed = all(
+            flow.reason in _UNKNOWN_NAMES
+            and cause.object in (flow.put.object_name, flow.put.object_qmgr)
+            for flow in failed
+        )
+        if has_stopped and is_misnamed:
             return Standing(
                 Status.UNPROVEN,
                 f"The latest traffic has no such puts, but they would still fail under snapshot "
@@ -101,7 +106,8 @@ def check_repair(
     doubt = next(_doubts(network, failed, endings, retried), "")
     if doubt:
         return Standing(Status.UNPROVEN, doubt)
-    sentences = [f"Snapshot {snapshot_id} no longer has this fault.", *_on_stopped_messages(failed)]
+    afterwards = only_keys(_AFTERWARDS, {flow.disposition for flow in failed})
+    sentences = [f"Snapshot {snapshot_id} no longer has this fault.", *sorted(afterwards.values())]
     return Standing(Status.REPAIRED, " ".join(sentences))
 
 
@@ -114,20 +120,6 @@ def _is_met_again(network: Network, cause: RootCause, retried: Sequence[Flow]) -
     return any(
         cause.stored in (ending.stored_cause, at_root(network, ending).stored_cause)
         for ending in faults
-    )
-
-
-def _is_misnamed_by_application(failed: Sequence[RoutedFlow]) -> bool:
-    name = failed[0].cause.object
-    return all(
-        flow.reason in _UNKNOWN_NAMES and name in (flow.put.object_name, flow.put.object_qmgr)
-        for flow in failed
-    )
-
-
-def _on_stopped_messages(failed: Sequence[RoutedFlow]) -> list[str]:
-    return sorted(
-        {_AFTERWARDS[flow.disposition] for flow in failed if flow.disposition in _AFTERWARDS}
     )
 
 
@@ -255,12 +247,9 @@ def _xmitq_of(network: Network, status: Row) -> str:
     if status[c.XMITQ]:
         return str(status[c.XMITQ])
     qmgr = status[c.QMGR]
-    if status[c.CHLTYPE] == ChannelType.CLUSSDR:
-        return xmitq_after_next_start(status[c.CHANNEL], _cluster_xmitq_settings(network, qmgr))
-    return network.channel(qmgr, status[c.CHANNEL]).get(c.XMITQ) or ""
+    if status[c.CHLTYPE] != ChannelType.CLUSSDR:
+        return network.channel(qmgr, status[c.CHANNEL]).get(c.XMITQ) or ""
 
-
-def _cluster_xmitq_settings(network: Network, qmgr: str) -> TransmissionQueues:
     claims = [
         (queue[c.QUEUE], queue[c.CLCHNAME])
         for queue in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr])
@@ -269,4 +258,4 @@ def _cluster_xmitq_settings(network: Network, qmgr: str) -> TransmissionQueues:
         and queue[c.QTYPE] != QueueType.QMODEL
     ]
     defclxq = network.snapshot.qmgr(qmgr).get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ
-    return TransmissionQueues(defclxq, claims)
+    return xmitq_after_next_start(status[c.CHANNEL], TransmissionQueues(defclxq, claims))

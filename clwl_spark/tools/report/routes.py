@@ -66,13 +66,12 @@ class PlanTraffic:
     """Plans, candidates and channels with their numbers of messages, materialized.
 
     Attributes:
-        weighted: one row per candidate of the plans in use, with the plan's put and messages.
-        after_rule_15: the same with rule 15 applied, by the history after the last routed batch.
+        after_rule_15: one row per candidate of the plans in use, with the plan's put and messages.
+            Rule 15 is applied by the history after the last routed batch.
         channels: one row per sender, destination and channel (null = none): (`_LINK`, carried,
             status, route_for, route_object, avoided, avoided_object, avoided_rule).
     """
 
-    weighted: DataFrame
     after_rule_15: DataFrame
     channels: DataFrame
 
@@ -96,7 +95,7 @@ def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
     channels = both.groupBy(*_LINK).agg(
         *(F.max(column).alias(column) for column in usage.columns if column not in _LINK)
     )
-    return PlanTraffic(weighted, _with_rule_15(lake, weighted), checkpoint(channels))
+    return PlanTraffic(_with_rule_15(lake, weighted), checkpoint(channels))
 
 
 def messages_routed(lake: TableSource, first_hops: OutcomeSums) -> int:
@@ -107,20 +106,14 @@ def messages_routed(lake: TableSource, first_hops: OutcomeSums) -> int:
 
 
 def rule_funnel(traffic: PlanTraffic) -> Funnel:
-    """Count the candidate destinations that each workload rule eliminated, once per message.
-
-    The result also has the number of all candidates, and of the messages that had any.
-    """
+    """Count all candidates, and those that each workload rule eliminated, once per message."""
     rule = F.coalesce(c.ELIMINATED_BY, F.lit(NOT_ELIMINATED)).alias(_RULE)
     # These are the stored candidates, with those that CLWLMRUC eliminates marked too.
     counts = traffic.after_rule_15.groupBy(rule).agg(F.sum(_MESSAGES).alias(_MESSAGES)).collect()
     by_rule = {row[_RULE]: round(row[_MESSAGES]) for row in counts}
     candidates = sum(by_rule.values())
     by_rule.pop(NOT_ELIMINATED, None)
-    # Every candidate repeats its plan's messages, so take each plan once.
-    plans = traffic.weighted.select(c.PLAN_ID, _MESSAGES).distinct()
-    ((messages,),) = plans.agg(F.coalesce(F.sum(_MESSAGES), F.lit(0.0))).collect()
-    return Funnel(candidates, by_rule, round(messages))
+    return Funnel(candidates, by_rule)
 
 
 def idle_channels(traffic: PlanTraffic) -> tuple[ChannelFinding, ...]:
@@ -151,7 +144,11 @@ def holding_channels(
     on_senders = sum(puts.total() for puts in held.values())
     # The query for the gateways is needed only if some message waits at all.
     if any(count.ending.disposition == Disposition.WAITING for count in ends.counts):
-        _add_held_on_gateways(held, counts)
+        # Each channel's messages are entered under its most frequent put, as the example.
+        for qmgr, channel, messages, target in _held_on_gateways(counts):
+            object_name, object_type, object_qmgr, snapshot_id = target
+            put = Put(qmgr, object_name, object_qmgr, object_type=object_type)
+            held[qmgr, channel][put, snapshot_id] += round(messages)
 
     fullest = sorted(held, key=lambda key: (-held[key].total(), key))[:TOP_FINDINGS]
     findings = tuple(
@@ -175,18 +172,6 @@ def _held_on_senders(ends: DispositionCounts) -> defaultdict[tuple[str, str], _W
         if put and ending.disposition == Disposition.WAITING and ending.qmgr == put.qmgr:
             held[put.qmgr, ending.channel or ending.queue][put, snapshot_id] += round(messages)
     return held
-
-
-def _add_held_on_gateways(held: defaultdict[tuple[str, str], _Waiting], counts: Counts) -> None:
-    """Add the forwarded messages that wait on gateways to `held`, by gateway and channel.
-
-    Each channel's messages are all entered under its most frequent put, which serves as the
-    example.
-    """
-    for qmgr, channel, messages, target in _held_on_gateways(counts):
-        object_name, object_type, object_qmgr, snapshot_id = target
-        put = Put(qmgr, object_name, object_qmgr, object_type=object_type)
-        held[qmgr, channel][put, snapshot_id] += round(messages)
 
 
 def _holding_finding(qmgr: str, channel: str, waiting: _Waiting) -> ChannelFinding:

@@ -116,10 +116,13 @@ def write_report(
     }
     if history.present:
         documents["traffic/grid"] = report_grid(context, data.paths, is_asked_for=sweeps).to_json()
-    lead = _paragraphs_without_scripts(data, history, traffic, warning)
+    # These paragraphs are shown where scripts do not run.
+    lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
+    lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
     title = f"Routing report: {Path(head.lake).name}"
     file = folder / "report.html"
-    html = report_page(title, documents, lead, conformity_section(data))
+    html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
     write_page(file, html, "report")
     return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
 
@@ -139,15 +142,6 @@ def _skipped_snapshots_warning(context: Context) -> str:
             snapshot_catalog(context.lake).note_skipped()  # This adds them to `skipped`.
         snapshots = skipped()
         return skipped_text(context, snapshots) if snapshots else ""
-
-
-def _paragraphs_without_scripts(
-    data: ReportData, history: History, traffic: WholePaths, warning: str
-) -> list[str]:
-    paragraphs = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
-    paragraphs += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
-    paragraphs += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
-    return [*filter(None, paragraphs)]
 
 
 def _maps(context: Context, history: History) -> dict[str, Row]:

@@ -22,7 +22,6 @@ from clwl_spark.tools.repository.model import (
     KnownReason,
     MessageKind,
     Node,
-    ObjectKey,
     RecordKind,
     UnknownReason,
 )
@@ -41,18 +40,14 @@ def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer
     having = sorted(name for name, knows in path.items() if knows)
     lacking = sorted(name for name, knows in path.items() if knows is False)
     if not having and not lacking:
-        return _no_view_text(sorted(path))
+        views, whose = ("view", "its") if len(path) == 1 else ("views", "their")
+        names = _join_names(sorted(path))
+        return f"the lake has no {views} from {names}: ingest {whose} DISPLAY output"
     if not having:
         return f"between {owner} and the full repositories: {_lack_it(lacking)}"
     if lacking:
         return f"between full repositories: {_have_it(having)}, and {_lack_it(lacking)}"
     return f"between the full repositories and {observer}: {_have_it(having)}"
-
-
-def _no_view_text(names: list[str]) -> str:
-    if len(names) == 1:
-        return f"the lake has no view from {names[0]}: ingest its DISPLAY output"
-    return f"the lake has no views from {_join_names(names)}: ingest their DISPLAY output"
 
 
 def _join_names(names: list[str]) -> str:
@@ -129,7 +124,9 @@ def inspect_repository(cluster: Cluster, name: str, object_name: str | None = No
         return sorted(named, key=lambda record: record.key)
 
     known = selected(node.all_known())
-    unknown = selected(_missing_records(cluster, node))
+    others = (other for other in cluster.alive() if other is not node)
+    defined = (record for other in others for record in other.own.values())
+    unknown = selected(record for record in defined if record.key not in node.cache)
     stale = (_stale_row(cluster, record) for record in known)
     overdue = (_overdue_row(cluster, node, record) for record in known)
     return Knowledge(
@@ -160,12 +157,6 @@ def scenario_json(cluster: Cluster, views: Sequence[Knowledge]) -> Row:
             for knowledge in views
         ],
     }
-
-
-def _missing_records(cluster: Cluster, node: Node) -> Iterable[CacheRecord]:
-    others = (other for other in cluster.alive() if other is not node)
-    records = (record for other in others for record in other.own.values())
-    return (record for record in records if record.key not in node.cache)
 
 
 def _key_columns(record: CacheRecord) -> Row:
@@ -249,11 +240,12 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
     if owner.ended is not None:
         since = owner.ended
         defined = None
-    elif current is not None and _same_definition(current, record):
+    elif current and (current.version, current.attributes) == (record.version, record.attributes):
         return None
     else:
         # If there is no later version, the difference may come from a restore from backup.
-        since = _changed_after(cluster, record.key, record.version) or owner.restored or cluster.now
+        later = (at for version, at in cluster.changed[record.key] if version > record.version)
+        since = next(later, owner.restored or cluster.now)
         defined = None if current is None else dict(current.attributes)
     return _key_columns(record) | {
         "seen": dict(record.attributes),
@@ -261,15 +253,6 @@ def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:
         "since": format_timestamp(since, "seconds"),
         "age_seconds": int((cluster.now - since).total_seconds()),
     }
-
-
-def _same_definition(one: CacheRecord, other: CacheRecord) -> bool:
-    return (one.version, dict(one.attributes)) == (other.version, dict(other.attributes))
-
-
-def _changed_after(cluster: Cluster, key: ObjectKey, version: int) -> datetime | None:
-    """Return when a cluster object's owner first created a version above `version`, or None."""
-    return next((at for number, at in cluster.changed[key] if number > version), None)
 
 
 _MISSING_REASON_TEXTS: dict[UnknownReason, str] = {

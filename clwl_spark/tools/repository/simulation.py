@@ -31,7 +31,7 @@ the simulation assumes:
 
 import heapq
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import replace
 from datetime import datetime
@@ -69,19 +69,13 @@ def _deliver(cluster: Cluster) -> None:
         node = cluster.nodes[message.to]
         if node.ended is not None:
             continue
-        if _is_disconnected(cluster, message.sender, message.to):
+        pair = frozenset((message.sender, message.to))
+        if pair in cluster.cut or pair in cluster.strangers:
             cluster.held.append(message)
         elif node.up:
             _receive(cluster, node, message)
         else:
             node.inbox.append(message)
-
-
-def _is_disconnected(cluster: Cluster, one: str, other: str) -> bool:
-    pair = frozenset((one, other))
-    # A pair in `cut` was disconnected by an event. One in `strangers` was connected again, but
-    # neither has the other's current CONNAME.
-    return pair in cluster.cut or pair in cluster.strangers
 
 
 def _send_publication(cluster: Cluster, owner: Node, record: CacheRecord) -> None:
@@ -147,7 +141,9 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
     was_member = sender.qmid in _current_members(cluster, node)
     if is_from_owner_to_full:
         node.members[sender.qmid] = cluster.now
-    if _is_own_or_removed(node, record) or _is_obsolete_answer(node, sender, message):
+    # After RESET CLUSTER, the owner's records are ignored until it refreshes or joins again.
+    is_removed = record.incarnation <= node.removed.get(record.key.owner, 0)
+    if record.key.owner == node.qmid or is_removed or _is_obsolete_answer(node, sender, record):
         return
 
     cached = node.cache.get(record.key) or node.deleted.get(record.key)
@@ -158,29 +154,19 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
     # A full repository can forget a partial one, as after its own REFRESH CLUSTER.
     was_forgotten = not was_member and not sender.full
     if is_from_owner_to_full and _is_join_or_refresh(record, cached):
-        _welcome(cluster, node, sender)
+        for subscribers in node.subscribers.values():
+            subscribers.pop(sender.qmid, None)  # Its old subscriptions are dropped.
+        _send_broadcast_records(cluster, node, sender)
     elif is_from_owner_to_full and was_forgotten:
         _send_broadcast_records(cluster, node, sender)
 
 
-def _is_own_or_removed(node: Node, record: CacheRecord) -> bool:
-    """Return whether a repository must ignore a record that it receives.
-
-    It ignores records of its own objects. It also ignores those of a queue manager that RESET
-    CLUSTER has removed, until that one refreshes or joins again.
-    """
-    owner = record.key.owner
-    # `removed` has the incarnation up to which RESET CLUSTER has removed each owner.
-    return owner == node.qmid or record.incarnation <= node.removed.get(owner, 0)
-
-
-def _is_obsolete_answer(node: Node, sender: Node, message: RepositoryMessage) -> bool:
+def _is_obsolete_answer(node: Node, sender: Node, record: CacheRecord) -> bool:
     """Return whether a partial repository must ignore a record that it no longer subscribes to.
 
     This happens if a stopped full repository answers a subscription late, after REFRESH CLUSTER has
     cancelled it. If the record were cached, it would never be updated.
     """
-    record: CacheRecord = message.body
     if node.full or record.interest() in node.subscriptions or record.key in node.cache:
         return False
     if record.key.kind is RecordKind.QUEUE:
@@ -238,18 +224,6 @@ def _notify_subscribers(
 ) -> None:
     """Send a record from a full repository to the partial repositories that must receive it.
 
-    With `to_all`, it goes to all members, whether or not they subscribe.
-    """
-    for node in list(_recipients(cluster, full, record, to_all=to_all)):
-        if node.qmid != record.key.owner and not node.full and node.ended is None:
-            send_message(cluster, MessageKind.NOTICE, (full, node), record)
-
-
-def _recipients(
-    cluster: Cluster, full: Node, record: CacheRecord, *, to_all: bool
-) -> Iterator[Node]:
-    """Return the queue managers that a full repository must tell about an object's update.
-
     These are the object's current subscribers. All members are told about topics and full
     repositories, and about any record with `to_all`. Once the cluster has had a topic, every member
     has cached all the others, so all are told about queue managers too.
@@ -257,15 +231,14 @@ def _recipients(
     oldest = cluster.now - cluster.periods.expiry
     subscribers = full.subscribers.get(record.interest(), {})
     qmids = [qmid for qmid, at in subscribers.items() if at > oldest]
-    is_qmgr = record.key.kind is RecordKind.QMGR
-    if (
-        to_all
-        or record.key.kind is RecordKind.TOPIC
-        or _is_full_repository(record)
-        or (is_qmgr and full.had_topics)
-    ):
+    is_broadcast = record.key.kind is RecordKind.TOPIC or _is_full_repository(record)
+    if to_all or is_broadcast or (record.key.kind is RecordKind.QMGR and full.had_topics):
         qmids += _current_members(cluster, full)
-    return (cluster.nodes[qmid] for qmid in dict.fromkeys(qmids))
+
+    for qmid in dict.fromkeys(qmids):
+        node = cluster.nodes[qmid]
+        if node.qmid != record.key.owner and not node.full and node.ended is None:
+            send_message(cluster, MessageKind.NOTICE, (full, node), record)
 
 
 def _current_members(cluster: Cluster, full: Node) -> list[str]:
@@ -312,16 +285,6 @@ def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool
         return False
     # `cached` is the record that the repository had before. A new member sends version 1.
     return record.version == 1 if cached is None else record.incarnation > cached.incarnation
-
-
-def _welcome(cluster: Cluster, full: Node, newcomer: Node) -> None:
-    """Make a full repository send its initial data to a queue manager that joined or refreshed.
-
-    That queue manager's old subscriptions are dropped.
-    """
-    for subscribers in full.subscribers.values():
-        subscribers.pop(newcomer.qmid, None)
-    _send_broadcast_records(cluster, full, newcomer)
 
 
 def _send_broadcast_records(cluster: Cluster, full: Node, newcomer: Node) -> None:
@@ -546,12 +509,6 @@ def _connect(cluster: Cluster, event: Event) -> None:
     _retry_held_messages(cluster)
 
 
-def _reconnect_by_manual_senders(cluster: Cluster, node: Node) -> None:
-    """Reconnect a queue manager to those whose new CONNAME it missed, as REFRESH CLUSTER does."""
-    cluster.strangers = {pair for pair in cluster.strangers if node.qmid not in pair}
-    _retry_held_messages(cluster)
-
-
 def _purge_messages(cluster: Cluster, event: Event) -> None:
     """Delete the repository messages for a queue manager from its command queue and all xmitqs."""
     node = cluster.node(str(event.qmgr))
@@ -590,7 +547,16 @@ def _retry_held_messages(cluster: Cluster) -> None:
 
 def _join_cluster(cluster: Cluster, event: Event) -> None:
     name = str(event.qmgr)
-    _check_can_join(cluster, name, is_full=event.full)
+    if any(node.name == name for node in cluster.alive()):
+        raise RepositoryError(
+            f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
+            "event from the --events file"
+        )
+    if not event.full and not cluster.full_repositories():
+        raise RepositoryError(
+            f"{name} cannot join: cluster {cluster.name} has no full repository. Add an earlier "
+            "join event with full = true to the --events file"
+        )
     qmid = event.qmid or _generate_qmid(cluster, name)
     if qmid in cluster.nodes:
         raise RepositoryError(
@@ -603,19 +569,6 @@ def _join_cluster(cluster: Cluster, event: Event) -> None:
         _copy_full_repository(cluster, node)
     attributes = {"suspended": False, **event.attributes, "qmtype": _qmtype(node)}
     _publish_new_version(cluster, node, ObjectKey(RecordKind.QMGR, name, qmid), attributes)
-
-
-def _check_can_join(cluster: Cluster, name: str, *, is_full: bool) -> None:
-    if any(node.name == name for node in cluster.alive()):
-        raise RepositoryError(
-            f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
-            "event from the --events file"
-        )
-    if not is_full and not cluster.full_repositories():
-        raise RepositoryError(
-            f"{name} cannot join: cluster {cluster.name} has no full repository. Add an earlier "
-            "join event with full = true to the --events file"
-        )
 
 
 def _generate_qmid(cluster: Cluster, name: str) -> str:
@@ -710,7 +663,9 @@ def _refresh_cluster(cluster: Cluster, event: Event) -> None:
     node.removed.clear()
     node.deleted.clear()
     node.incarnation += 1
-    _reconnect_by_manual_senders(cluster, node)
+    # Its manual CLUSSDRs reconnect it to the queue managers whose new CONNAME it missed.
+    cluster.strangers = {pair for pair in cluster.strangers if node.qmid not in pair}
+    _retry_held_messages(cluster)
     if node.full:
         _copy_full_repository(cluster, node)
     for key in sorted(node.own):

@@ -11,7 +11,7 @@ DEFAULT_OBSERVER is the owner's definition. Any other row comes from that observ
 Source: SEMANTICS S1 to S3; Hughson's deck.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import reduce
@@ -80,13 +80,20 @@ def _read_objects(lake: TableSource, snapshots: Sequence[str], observer: str) ->
 
     Grain: one row per (snapshot_id, observer, object).
     """
-    return reduce(
-        DataFrame.unionByName,
-        (
-            _as_objects(_read_view_rows(lake, table, snapshots, observer), kind, name)
-            for table, kind, name, _ in OBJECT_TABLES
-        ),
-    )
+    frames = []
+    for table, kind, name, _ in OBJECT_TABLES:
+        rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
+        objects = rows.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, observer)).select(
+            c.SNAPSHOT_ID,
+            c.OBSERVER,
+            F.lit(kind.value).alias(c.KIND),
+            F.col(name).alias(NAME),
+            c.QMGR,
+            c.CLUSTER,
+            _attribute_map(kind).alias(ATTRIBUTES),
+        )
+        frames.append(objects)
+    return reduce(DataFrame.unionByName, frames)
 
 
 def _observer_row(current: DataFrame, snapshot: str, observer: str) -> DataFrame:
@@ -136,10 +143,6 @@ def _attribute_map(kind: RecordKind) -> Column:
     return F.create_map(*pairs)
 
 
-def _ordered_attributes(kind: str, attributes: Mapping[str, str | None]) -> dict[str, str]:
-    return without_nulls({x: attributes.get(x) for x in _DISPLAYED_ATTRIBUTES[RecordKind(kind)]})
-
-
 def _differing_attributes(displayed: Column, defined: Column) -> Column:
     """Return the names of the attributes whose displayed value differs from the definition.
 
@@ -160,25 +163,6 @@ def _differing_attributes(displayed: Column, defined: Column) -> Column:
         return F.coalesce(value != F.coalesce(defined[name], defaults[name]), F.lit(False))
 
     return F.map_keys(F.map_filter(displayed, differs))
-
-
-def _read_view_rows(
-    lake: TableSource, table: str, snapshots: Sequence[str], observer: str
-) -> DataFrame:
-    rows = lake.read_or_empty(table, c.SNAPSHOT_ID, snapshots)
-    return rows.where(F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, observer))
-
-
-def _as_objects(rows: DataFrame, kind: RecordKind, name: str) -> DataFrame:
-    return rows.select(
-        c.SNAPSHOT_ID,
-        c.OBSERVER,
-        F.lit(kind.value).alias(c.KIND),
-        F.col(name).alias(NAME),
-        c.QMGR,
-        c.CLUSTER,
-        _attribute_map(kind).alias(ATTRIBUTES),
-    )
 
 
 def _complete_kinds(lake: TableSource, snapshot_id: str, qmgr: str) -> frozenset[str]:
@@ -370,15 +354,20 @@ class _Repository:
         observer_row = inline(_observer_row(self.current, self.snapshot, qmgr))
         self.roles = _repository_roles(self.current, observer_row, qmgr)
         all_objects = _read_objects(lake, list(times), qmgr)
-        self.past = all_objects.join(_snapshot_times(lake, times), c.SNAPSHOT_ID)
+        schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
+        starts = frame_from_rows(lake.spark, list(times.items()), schema)
+        self.past = all_objects.join(broadcast(starts), c.SNAPSHOT_ID)
         self.visible = inline(_visible_objects(self.current, observer_row))
         self.contents = self.visible.unionByName(_own_objects(self.current, qmgr, list(self.roles)))
 
     def missing(self, name: str | None, now: datetime) -> list[Row]:
         clusters = list(self.roles)
+        defined = self.current.where(_is_selected(name) & (F.col(c.OBSERVER) == DEFAULT_OBSERVER))
         # An object that is requested by name is looked for in all clusters, not only in these.
-        searched = None if name else clusters
-        unseen = _missing_objects(self.current.where(_is_selected(name)), self.contents, searched)
+        if not name:
+            defined = defined.where(F.col(c.CLUSTER).isin(clusters))
+        key = list(_OBJECT_KEY)
+        unseen = defined.select(*key).join(self.contents.select(*key), key, "left_anti")
         with_reasons = _with_missing_reason(inline(unseen), self.past, self.qmgr, clusters)
         rows = _collect_objects(with_reasons, now)
         if name is not None:
@@ -409,11 +398,6 @@ def _explain_missing(row: Row, clusters: dict[str, str], complete_kinds: Collect
     return _MISSING_FROM_FULL_TEXTS.get(row["why"], _MISSING_TEXTS[row["why"]])
 
 
-def _snapshot_times(lake: TableSource, times: dict[str, datetime]) -> DataFrame:
-    schema = f"{c.SNAPSHOT_ID} string, {_WHEN} timestamp"
-    return broadcast(frame_from_rows(lake.spark, list(times.items()), schema))
-
-
 def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) -> dict[str, str]:
     """Return whether a queue manager is a FULL or PARTIAL repository in each of its clusters.
 
@@ -421,21 +405,17 @@ def _repository_roles(current: DataFrame, observer_row: DataFrame, qmgr: str) ->
     """
     is_related = (F.col(c.QMGR) == qmgr) | (F.col(c.OBSERVER) == qmgr)
     if current.where(is_related).isEmpty():
-        raise _unknown_qmgr_error(current, qmgr)
+        names = sorted(str(row[c.QMGR]) for row in current.select(c.QMGR).distinct().collect())
+        more = " ..." if len(names) > _MAX_QMGRS_LISTED else ""
+        listed = ", ".join(names[:_MAX_QMGRS_LISTED]) + more
+        raise RepositoryError(
+            f"no queue manager {qmgr} in the cluster configuration that applied at that time. Use "
+            f"--qmgr with one of these: {listed or 'none'}"
+        )
     clusters = observer_row.select(CLUSTERS).collect()[0][CLUSTERS]
     as_repository = _own_objects(current, qmgr, list(clusters)).where(_is_full_repository())
     full = {row[c.CLUSTER] for row in as_repository.select(c.CLUSTER).distinct().collect()}
     return {name: "FULL" if name in full else "PARTIAL" for name in sorted(clusters)}
-
-
-def _unknown_qmgr_error(current: DataFrame, qmgr: str) -> RepositoryError:
-    names = sorted(str(row[c.QMGR]) for row in current.select(c.QMGR).distinct().collect())
-    more = " ..." if len(names) > _MAX_QMGRS_LISTED else ""
-    listed = ", ".join(names[:_MAX_QMGRS_LISTED]) + more
-    return RepositoryError(
-        f"no queue manager {qmgr} in the cluster configuration that applied at that time. Use "
-        f"--qmgr with one of these: {listed or 'none'}"
-    )
 
 
 def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFrame:
@@ -446,21 +426,6 @@ def _own_objects(current: DataFrame, qmgr: str, clusters: list[str]) -> DataFram
     rows = current.where((F.col(c.QMGR) == qmgr) & F.col(c.CLUSTER).isin(*clusters))
     best = F.max_by(F.struct(c.OBSERVER, ATTRIBUTES), F.col(c.OBSERVER) != DEFAULT_OBSERVER)
     return rows.groupBy(*_OBJECT_KEY).agg(best.alias("row")).select(*_OBJECT_KEY, "row.*")
-
-
-def _missing_objects(
-    current: DataFrame, contents: DataFrame, clusters: list[str] | None
-) -> DataFrame:
-    """Return the defined objects that the repository lacks, in these clusters or (None) in all.
-
-    `contents` has the objects that it does have.
-    """
-    defined = current.where(F.col(c.OBSERVER) == DEFAULT_OBSERVER)
-    if clusters is not None:
-        defined = defined.where(F.col(c.CLUSTER).isin(clusters))
-    return defined.select(*_OBJECT_KEY).join(
-        contents.select(*_OBJECT_KEY), list(_OBJECT_KEY), "left_anti"
-    )
 
 
 def _with_missing_reason(
@@ -519,16 +484,13 @@ def _compare_with_definitions(displayed: DataFrame, rows: DataFrame) -> DataFram
     snapshot = among((c.SNAPSHOT_ID, _WHEN), rows.columns)
     owners = defined.select(*snapshot, c.KIND, c.QMGR).distinct()
     definitions = defined.select(c.SNAPSHOT_ID, *_OBJECT_KEY, F.col(ATTRIBUTES).alias("defined"))
+    differences = F.when(F.col("defined").isNull(), F.array(F.lit(GONE))).otherwise(
+        _differing_attributes(F.col("shown"), F.col("defined"))
+    )
     return (
         displayed.join(owners, [c.KIND, c.QMGR])
         .join(definitions, [c.SNAPSHOT_ID, *_OBJECT_KEY], "left")
-        .withColumn(_DIFFERS, _differences_or_gone())
-    )
-
-
-def _differences_or_gone() -> Column:
-    return F.when(F.col("defined").isNull(), F.array(F.lit(GONE))).otherwise(
-        _differing_attributes(F.col("shown"), F.col("defined"))
+        .withColumn(_DIFFERS, differences)
     )
 
 
@@ -543,7 +505,8 @@ def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
             if row.get(name) is not None:
                 row[name] = format_timestamp(row[name], "seconds")
         if ATTRIBUTES in row:
-            row[ATTRIBUTES] = _ordered_attributes(row[c.KIND], row[ATTRIBUTES])
+            in_order = _DISPLAYED_ATTRIBUTES[RecordKind(row[c.KIND])]
+            row[ATTRIBUTES] = without_nulls({name: row[ATTRIBUTES].get(name) for name in in_order})
     return rows
 
 
@@ -630,7 +593,9 @@ def count_view_mismatches(lake: TableSource, snapshot_id: str) -> list[Row]:
     Grain: one row per (observer, table) with a mismatch: `differs`, `unknown` and `absent`.
     """
     mismatches = []
-    clusters = _cluster_memberships(lake, snapshot_id)
+    receivers = lake.read_or_empty("cluster_channels", c.SNAPSHOT_ID, [snapshot_id])
+    shared = receivers.where(F.col(c.CLUSTER) != "")
+    clusters = shared.select(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).distinct()
     for table, kind, name_column, _ in OBJECT_TABLES:
         objects = lake.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id])
         counts = _count_mismatches(objects, kind, name_column, clusters)
@@ -657,12 +622,6 @@ def _count_mismatches(
     )
     absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
     return counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
-
-
-def _cluster_memberships(lake: TableSource, snapshot_id: str) -> DataFrame:
-    rows = lake.read_or_empty("cluster_channels", c.SNAPSHOT_ID, [snapshot_id])
-    shared = rows.where(F.col(c.CLUSTER) != "")
-    return shared.select(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).distinct()
 
 
 def _count_absent(displayed: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFrame:

@@ -62,7 +62,7 @@ def parcels() -> ReportData:
                 "SHOP1", "DEPOT1", "FREIGHT.DEPOT1.SAT", "RETRYING", "PARCEL.IN", 1_700, 8
             ),
         ),
-        Funnel(9_000, {1: 400, 2: 1_200, 8: 1_700, 12: 300, 0: 100}, 3_000),
+        Funnel(9_000, {1: 400, 2: 1_200, 8: 1_700, 12: 300, 0: 100}),
         Failures(
             (
                 FailedPuts("SHOP2", "PARCEL.BOOK", "", 2085, 25, 25),

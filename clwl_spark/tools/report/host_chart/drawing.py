@@ -62,17 +62,6 @@ _WORDS: Final = {
 _GREY: Final = "#8d99ab"
 
 
-def _label_lines(text: str, width: float, lines: int) -> list[str]:
-    """Wrap a label into at most `lines` lines that are `width` pixels wide.
-
-    The result is empty if the label would be cut, and the space is too narrow for the rest to be of
-    use.
-    """
-    fitted = wrapped(text, width, lines)
-    is_whole = " ".join(fitted) == text
-    return fitted if is_whole or width >= _LEAST_LABEL else []
-
-
 def _percent(share: float) -> str:
     rounded = round(100 * share)
     if rounded in (0, 100) and 0 < share < 1:
@@ -88,15 +77,9 @@ def _time(instant: datetime, zone: tzinfo) -> str:
 
 def _length(width: timedelta) -> str:
     """Describe a duration in the largest unit that divides it, as in "day" or "90 minutes"."""
-    for unit, size in (("day", timedelta(days=1)), ("hour", timedelta(hours=1))):
-        if not width % size:
-            return _in_units(width, unit, size)
-    return _in_units(width, "minute", timedelta(minutes=1))
-
-
-def _in_units(width: timedelta, unit: str, size: timedelta) -> str:
-    """Return a phrase to follow "per", such as "hour" or "3 hours"."""
-    return unit if width == size else counted(width // size, unit)
+    sizes = {"day": timedelta(days=1), "hour": timedelta(hours=1), "minute": timedelta(minutes=1)}
+    unit = next((unit for unit, size in sizes.items() if not width % size), "minute")
+    return unit if width == sizes[unit] else counted(width // sizes[unit], unit)
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,24 +187,18 @@ class _Chart:
 
         for number, name in enumerate(names, 1):
             yield text_at(0, top + number * _LINE, name)
-        yield from self._episode_tracks(tracks, top, bottom)
+        for number, track in enumerate(tracks):
+            track_top = top + number * _TRACK_HEIGHT
+            for episode in track:
+                # A host with no share has no bars here, so the label can use the lane's height.
+                is_empty = len(tracks) == 1 and not episode.share
+                lines = int((bottom - track_top) / _LINE) if is_empty else 2
+                yield self._episode(episode, track_top, bottom, lines)
         if lane.hosts > 1:
             yield text_at(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
         yield from self._bars(lane, bottom, bar_height)
         yield element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
         self.top = bottom + 1
-
-    def _episode_tracks(
-        self, tracks: Sequence[Sequence[Episode]], top: float, bottom: float
-    ) -> Iterator[Element]:
-        for number, track in enumerate(tracks):
-            track_top = top + number * _TRACK_HEIGHT
-            for episode in track:
-                # A host with no share has no bars here, so the label can use the lane's full
-                # height.
-                is_empty = len(tracks) == 1 and not episode.share
-                lines = int((bottom - track_top) / _LINE) if is_empty else 2
-                yield self._episode(episode, track_top, bottom, lines)
 
     def _lane_names(self, lane: _Lane) -> list[Element | str]:
         """Return the lines at a lane's left: the host's name in bold, then its totals by result."""
@@ -248,8 +225,13 @@ class _Chart:
             element("rect", **_shading(episode), **area),
         ]
         if width >= measure(share):
-            label = _label_lines(text, width - 4, lines) or [share]
-            parts += _episode_label(label, share, left + 3, top)
+            label = wrapped(text, width - 4, lines)
+            # A label that is cut is of no use in a narrow space.
+            is_useful = label and (" ".join(label) == text or width - 4 >= _LEAST_LABEL)
+            first, *others = label if is_useful else [share]
+            parts.append(text_at(left + 3, top + _LINE, bold(share), first.removeprefix(share)))
+            for number, line in enumerate(others, 2):
+                parts.append(text_at(left + 3, top + number * _LINE, line))
         return element("g", *parts)
 
     def _bars(self, lane: _Lane, bottom: float, height: float) -> Iterator[Element]:
@@ -291,8 +273,16 @@ class _Chart:
 
     def _axis(self) -> Iterator[Element]:
         history = self.history
-        spacing = _tick_spacing(history.end - history.start)
-        tick = _first_tick(history.start.astimezone(history.zone), spacing)
+        length = history.end - history.start
+        spacings = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
+        fitting = (spacing for spacing in spacings if length / spacing <= _MAX_TICKS)
+        spacing = next(fitting, length / _MAX_TICKS)
+
+        # Start at the next multiple of the spacing, or the next midnight if it exceeds a day.
+        # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
+        start = history.start.astimezone(history.zone)
+        epoch = datetime(1970, 1, 1, tzinfo=start.tzinfo)
+        tick = start + (epoch - start) % min(spacing, timedelta(days=1))
         previous_day = None
         while tick < history.end:
             left = self._place(tick.astimezone(UTC))
@@ -309,7 +299,11 @@ class _Chart:
         indent = 2 * _MARK_RADIUS + 6
         for number, change in enumerate(self.changes, 1):
             yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
-            for line in self._change_lines(change, _WIDTH - indent):
+            where = self._where({row.qmgr for row in change.after})
+            heading = f"{_time(change.at, self.history.zone)} · {change.text}{where}"
+            lines: list[Element | str] = [*map(bold, wrapped(heading, _WIDTH - 80, 2))]
+            lines += wrapped(_effect(change), _WIDTH - indent, 3)
+            for line in lines:
                 self.top += _LINE
                 yield text_at(indent, self.top, line)
             self.top += 5
@@ -322,13 +316,6 @@ class _Chart:
     def _where(self, choosers: set[str]) -> str:
         """Say which of the chart's choosing queue managers something concerns, unless all."""
         return "" if choosers == self.choosers else f" (on {_names_or_count(choosers)})"
-
-    def _change_lines(self, change: Change, width: float) -> list[Element | str]:
-        where = self._where({row.qmgr for row in change.after})
-        heading = wrapped(
-            f"{_time(change.at, self.history.zone)} · {change.text}{where}", _WIDTH - 80, 2
-        )
-        return [*map(bold, heading), *wrapped(_effect(change), width, 3)]
 
 
 def _amounts(results: Mapping[str, float]) -> list[str]:
@@ -344,27 +331,6 @@ def _shading(episode: Episode) -> dict[str, str | float]:
     # Any other episode gets a transparent area, which still shows the tooltip.
     is_shaded = episode.is_troubled or episode.is_excluded
     return {"fill": colour, "opacity": 0.16 if is_shaded else 0}
-
-
-def _episode_label(lines: Sequence[str], share: str, left: float, top: float) -> Iterator[Element]:
-    first, *others = lines
-    yield text_at(left, top + _LINE, bold(share), first.removeprefix(share))
-    for number, line in enumerate(others, 2):
-        yield text_at(left, top + number * _LINE, line)
-
-
-def _tick_spacing(axis_length: timedelta) -> timedelta:
-    """Return the shortest round spacing that does not give too many ticks."""
-    spacings = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
-    fitting = (spacing for spacing in spacings if axis_length / spacing <= _MAX_TICKS)
-    return next(fitting, axis_length / _MAX_TICKS)
-
-
-def _first_tick(start: datetime, spacing: timedelta) -> datetime:
-    """Return the next multiple of the spacing, or the next midnight if it is longer than a day."""
-    # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
-    epoch = datetime(1970, 1, 1, tzinfo=start.tzinfo)
-    return start + (epoch - start) % min(spacing, timedelta(days=1))
 
 
 def _tick_labels(tick: datetime, spacing: timedelta, *, is_new_day: bool) -> list[str]:
@@ -421,25 +387,17 @@ def _effect(change: Change) -> str:
 
     The second quotes the explanation of the row with the most failed or waiting messages.
     """
-    shares = ", ".join(map(_move_text, _notable_moves(change)))
+    # The main move is always quoted. If there are too many others, the slight ones go first.
+    main, *others = change.moves()
+    if len(others) >= _MAX_MOVES:
+        others = [move for move in others if move.distance >= _LEAST_MOVE]
+    shares = ", ".join(map(_move_text, [main, *others][:_MAX_MOVES]))
     troubles = _amounts(pick(results_of(change.after), ("delayed", "waiting", "failed")))
     if not troubles:
         return f"{shares}."
     worst = max(change.after, key=lambda row: row.failed + row.waiting)
     detail = f": {worst.detail}" if worst.detail else ""
     return f"{shares}. {', '.join(troubles)}{detail}."
-
-
-def _notable_moves(change: Change) -> list[Move]:
-    """Return the few hosts' share changes that are worth quoting for a change, the main one first.
-
-    The main one is always kept. If there are too many others, those whose share hardly moved are
-    dropped first.
-    """
-    first, *others = change.moves()
-    if len(others) >= _MAX_MOVES:
-        others = [move for move in others if move.distance >= _LEAST_MOVE]
-    return [first, *others][:_MAX_MOVES]
 
 
 def _move_text(move: Move) -> str:

@@ -213,7 +213,12 @@ def summarize_queue(
         return None
 
     changes = _changes(stretches, width)
-    start, end = _axis_bounds(intervals, width, changes)
+    starts = [interval.starts_at for interval in intervals]
+    start = min(starts)
+    end = max(starts) + width
+    # A change shortly before the first put, such as the morning's capture, is drawn at its time.
+    if changes and changes[0].at > start - (end - start) / _LEAD_IN:
+        start = min(start, changes[0].at)
     episodes = _episodes(stretches, start, end)
     return QueueHistory(
         name, start, end, width, intervals, _ranked(episodes, changes), changes, zone
@@ -232,19 +237,6 @@ def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:
         if stretch[0].uses([name]) and not _only_passes_on(stretch)
     }
     return choosers | _troubled_feeders(stretches, choosers)
-
-
-def _axis_bounds(
-    intervals: Sequence[HostInterval], width: timedelta, changes: Sequence[Change]
-) -> tuple[datetime, datetime]:
-    starts = [interval.starts_at for interval in intervals]
-    start = min(starts)
-    end = max(starts) + width
-    # A change shortly before the first put, such as the morning's capture, is drawn at its time.
-    earliest_start = start - (end - start) / _LEAD_IN
-    if changes and changes[0].at > earliest_start:
-        start = min(start, changes[0].at)
-    return start, end
 
 
 def _troubled_feeders(stretches: Sequence[Stretch], choosers: set[Chooser]) -> set[Chooser]:
@@ -291,7 +283,9 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
         for row in stretch:
             starts_at = max(row.starts_at, start)
             ends_at = min(row.ends_at, end)
-            key = _episode_key(row)
+            # Compare only the first clause, because later ones can cite one queue manager's counts.
+            first_clause, _, _ = row.reason.partition(";")
+            key = (row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row))
             episode = latest.get(key)
             if episode is None or not _continues(episode, row):
                 episode = Episode(starts_at, ends_at)
@@ -303,14 +297,8 @@ def _episodes(stretches: Sequence[Stretch], start: datetime, end: datetime) -> l
     return episodes
 
 
-def _episode_key(row: HostShare) -> tuple[object, ...]:
-    # Compare only the first clause, because later ones can cite one queue manager's own counts.
-    first_clause, _, _ = row.reason.partition(";")
-    return row.host, row.reason_kind, first_clause, row.expected_share, _is_troubled(row)
-
-
 def _continues(episode: Episode, row: HostShare) -> bool:
-    """Return whether a row prolongs an episode, given that their `_episode_key` is the same.
+    """Return whether a row prolongs an episode, given that their key is the same.
 
     It does if it begins during the episode, as when another chooser makes the same choice. If it
     begins exactly at the end, its whole reason must match too, and not only the first clause.
@@ -351,7 +339,12 @@ def _ranked(
 ) -> dict[str | None, list[Episode]]:
     """Group episodes by host: first those with trouble or a change, then the busiest."""
     by_host = group_by(episodes, lambda episode: episode.rows[0].host)
-    changed = _change_sizes_by_host(changes)
+    # A change counts only for the hosts that it concerns directly.
+    changed: defaultdict[str | None, float] = defaultdict(float)
+    for change in changes:
+        size = change.size
+        for host in {row.host for row in change.after if row.has_changed}:
+            changed[host] += size
 
     def rank(host: str | None) -> tuple[float, float, int, str]:
         rows = [row for episode in by_host[host] for row in episode.rows]
@@ -360,16 +353,3 @@ def _ranked(
         return -harmed, -changed[host], -messages, host or ""
 
     return pick(by_host, sorted(by_host, key=rank))
-
-
-def _change_sizes_by_host(changes: Sequence[Change]) -> defaultdict[str | None, float]:
-    """Sum, for each host, the messages that its changes moved, delayed or failed, to rank it.
-
-    A change counts only for the hosts that it concerns directly (`has_changed`).
-    """
-    sizes: defaultdict[str | None, float] = defaultdict(float)
-    for change in changes:
-        size = change.size
-        for host in {row.host for row in change.after if row.has_changed}:
-            sizes[host] += size
-    return sizes
