@@ -55,16 +55,14 @@ def worst_channel_status(
             if (row[c.SOURCE] or "").startswith(files) and qmgr in ("", row[c.QMGR]):
                 statuses.add(row[c.STATUS] or "")
     if statuses:
-        return min(statuses, key=_worst_first)
+        return min(
+            statuses, key=lambda status: (status not in DOWN_STATUSES, status == "RUNNING", status)
+        )
     definition_tables = (MESSAGE_CHANNELS, CLUSTER_CHANNELS, CLUSTER_SENDERS)
     is_defined = any(
         network.snapshot.lookup(table, c.CHANNEL, [channel]) for table in definition_tables
     )
     return "" if is_defined else None
-
-
-def _worst_first(status: str) -> tuple[bool, bool, str]:
-    return status not in DOWN_STATUSES, status == "RUNNING", status
 
 
 def channel_findings(usage: FlowUsage) -> Iterator[Finding]:
@@ -130,6 +128,10 @@ def _obstacle_finding(
     ]
     if obstacle.cause in ("CHLAUTH", "AUTHORITY"):
         subjects.append((obstacle.cause, obstacle.owner, obstacle.object))
+    explains: list[tuple[str, ...]] = [("channel", first.channel)]
+    if not first.is_automatic:
+        explains = [("status", connection.dest, connection.channel) for connection in connections]
+        explains.append(("status", "", first.channel))
     return Finding(
         f"channel-{_KINDS.get(obstacle.cause, obstacle.cause.lower())}",
         obstacle.owner,
@@ -146,19 +148,10 @@ def _obstacle_finding(
         held=waiting,
         depth=_DEPTHS.get(obstacle.cause, Depth.DEFINITION),
         subjects=tuple(subjects),
-        explains=_explained_symptoms(connections),
+        explains=tuple(explains),
         lasting=_lasting_fix(network, first.qmgr, first.channel, obstacle.fix),
         fault=obstacle.fault,
     )
-
-
-def _explained_symptoms(connections: Sequence[Connection]) -> tuple[tuple[str, ...], ...]:
-    """Return the subjects of the findings that an obstacle on these connections accounts for."""
-    first = connections[0]
-    if first.is_automatic:
-        return (("channel", first.channel),)
-    at_receivers = [("status", connection.dest, connection.channel) for connection in connections]
-    return *at_receivers, ("status", "", first.channel)
 
 
 def _lasting_fix(network: Network, qmgr: str, channel: str, fix: str = "") -> str:

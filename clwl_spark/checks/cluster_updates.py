@@ -16,7 +16,6 @@ from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import WORKLOAD
 from clwl_spark.snapshots.snapshot import Snapshot
-from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 
@@ -44,7 +43,11 @@ def _captured_records(network: Network) -> list[StaleRecord]:
     source = network.snapshot.unedited.source
     if not records or not source.exists(SNAPSHOTS.name):
         return records
-    capture_id = _last_capture(source, network.snapshot_id)
+    # Follow a snapshot that is stored as changes back to the one that was captured in full.
+    heads = {head.snapshot_id: head for head in snapshot_catalog(source).ordered}
+    capture_id = network.snapshot_id
+    while (head := heads.get(capture_id)) and head.base and head.changed_tables is not None:
+        capture_id = head.base
     if capture_id == network.snapshot_id:
         return records
     at_capture = stale_records(Network(Snapshot.of(source, capture_id)))
@@ -53,16 +56,6 @@ def _captured_records(network: Network) -> list[StaleRecord]:
         for record in records
         if any(record.text == earlier.text for earlier in at_capture.get(record.holder, ()))
     ]
-
-
-def _last_capture(source: TableSource, snapshot_id: str) -> str:
-    """Follow a snapshot that is stored as changes back to the one that was captured in full."""
-    heads = {head.snapshot_id: head for head in snapshot_catalog(source).ordered}
-    head = heads.get(snapshot_id)
-    while head and head.base and head.changed_tables is not None:
-        snapshot_id = head.base
-        head = heads.get(snapshot_id)
-    return snapshot_id
 
 
 def _affected_share(record: StaleRecord, hop: Hop) -> float:

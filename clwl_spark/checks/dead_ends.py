@@ -138,17 +138,12 @@ def _ending_impact(
         return Impact.UNREAD if depth or (is_used and is_read_elsewhere) else None
     if ending.cause == "QUEUE_FULL" and depth:
         return Impact.HARM if is_used else Impact.SUSPECTED
-    if is_private and not usage.traffic and _looks_retired(network, ending):
-        return Impact.UNCLEAR
+    if is_private and not usage.traffic and ending.cause == FailedStep.ALIAS_TARGET:
+        # The alias looks retired if its target is gone everywhere, and not misspelled or hidden.
+        exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
+        if not exists and not similar_name(network, ending.qmgr, ending.object):
+            return Impact.UNCLEAR
     return impact_if_used(Impact.HARM, is_used)
-
-
-def _looks_retired(network: Network, ending: Ending) -> bool:
-    """Return whether an alias's target is gone everywhere, rather than misspelled or hidden."""
-    if ending.cause != FailedStep.ALIAS_TARGET:
-        return False
-    exists = network.snapshot.lookup(QUEUES, c.QUEUE, [ending.object], any_case=True)
-    return not exists and not similar_name(network, ending.qmgr, ending.object)
 
 
 def spelling_hint(network: Network, ending: Ending) -> str:

@@ -118,10 +118,8 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
         stale = stale_columns(usage.network, hop)
         for host, setting in _starving_settings(hop, is_asked=is_asked).items():
             # A stale record is reported instead.
-            is_stale = (host, setting.column) in stale or (
-                setting.owner.qmgr,
-                setting.column,
-            ) in stale
+            column = setting.column
+            is_stale = (host, column) in stale or (setting.owner.qmgr, column) in stale
             if is_stale or usage.standbys.has(_resolved_name(hop), host):
                 continue
             # The host would otherwise get an even share.

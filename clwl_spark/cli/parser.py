@@ -43,7 +43,9 @@ def build_app(*names: str, with_flags: bool = True) -> typer.Typer:
     app.callback(invoke_without_command=True)(_clwl)
     for name in names or COMMANDS:
         main = command_module(name).main
-        text = _unwrap_paragraphs(main.__doc__ or "")
+        # Each paragraph is put on one line, so that it is wrapped only to the terminal's width.
+        paragraphs = inspect.cleandoc(main.__doc__ or "").split("\n\n")
+        text = "\n\n".join(" ".join(paragraph.split()) for paragraph in paragraphs)
         add = app.command(name, cls=_Command, help=text, rich_help_panel=COMMANDS[name])
         add(_typer_function(main) if with_flags else lambda: None)
     return app
@@ -136,11 +138,6 @@ def _check_paths(value: object) -> object:
     if isinstance(value, list):
         return [_check_paths(x) for x in value]
     return local_path(value) if isinstance(value, Path) else value
-
-
-def _unwrap_paragraphs(text: str) -> str:
-    """Put each paragraph on one line, so that the help is wrapped only to the terminal's width."""
-    return "\n\n".join(" ".join(x.split()) for x in inspect.cleandoc(text).split("\n\n"))
 
 
 class _Command(TyperCommand):

@@ -138,13 +138,18 @@ def describe_failure(error: Exception) -> tuple[str, int]:
         )
     if isinstance(error, ImportError):
         return describe_import_error(error), ANYTHING_ELSE
-    if (
-        advised := _describe_name_error(error)
-        or _find_advice(str(error))
-        or _describe_disk_error(error)
-    ):
-        return advised
-    return f"{type(error).__name__}: {_first_line(str(error))}; {_VERBOSE_HINT}", ANYTHING_ELSE
+    return _describe_name_error(error) or _find_advice(str(error)) or _describe_other_error(error)
+
+
+def _describe_other_error(error: Exception) -> tuple[str, int]:
+    cause = _first_line(str(error))
+    if errors.is_full_disk(error):
+        return f"a disk is full ({cause}); free some space and run the command again", ANYTHING_ELSE
+    if errors.is_cannot_write(error):
+        return (
+            f"access denied ({cause}); give this user read and write permission on that location"
+        ), ANYTHING_ELSE
+    return f"{type(error).__name__}: {cause}; {_VERBOSE_HINT}", ANYTHING_ELSE
 
 
 def _describe_name_error(error: Exception) -> tuple[str, int] | None:
@@ -154,17 +159,6 @@ def _describe_name_error(error: Exception) -> tuple[str, int] | None:
         return None
     near = error.object[max(error.start - 24, 0) : error.end + 24]
     return f"'{near}' is not valid UTF-8; convert it to UTF-8", BAD_INPUT
-
-
-def _describe_disk_error(error: Exception) -> tuple[str, int] | None:
-    cause = _first_line(str(error))
-    if errors.is_full_disk(error):
-        return f"a disk is full ({cause}); free some space and run the command again", ANYTHING_ELSE
-    if errors.is_cannot_write(error):
-        return (
-            f"access denied ({cause}); give this user read and write permission on that location"
-        ), ANYTHING_ELSE
-    return None
 
 
 def _describe_spark_error(error: PySparkException | Py4JJavaError) -> tuple[str, int]:

@@ -18,7 +18,7 @@ from clwl_spark.lakehouse.restate.restate import Restatement
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.lakehouse.validate.new_warnings import NewWarning
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport, row_text
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.rows import Row
@@ -41,7 +41,12 @@ def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
         StoredCause(*(row[name] or "" for name in StoredCause._fields)): row
         for row in _rows_by_column(causes)
     }
-    cells = [_cause_cells(by_cause[cause]) for cause in order if cause in by_cause]
+    cells = []
+    for cause in among(order, by_cause):
+        row = by_cause[cause]
+        applications = f"Applications: {row['applications']}. " if row["applications"] else ""
+        text = f"{row['detail']}. {applications}Fix: {row['fix']}"
+        cells.append((f"{row['waiting']:,}", f"{row['failed']:,}", row["cause_qmgr"] or "", text))
     return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
 
 
@@ -49,35 +54,23 @@ def _rows_by_column(result: QueryResult) -> list[Row]:
     return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
 
 
-def _cause_cells(row: Row) -> tuple[str, ...]:
-    applications = f"Applications: {row['applications']}. " if row["applications"] else ""
-    text = f"{row['detail']}. {applications}Fix: {row['fix']}"
-    return f"{row['waiting']:,}", f"{row['failed']:,}", row["cause_qmgr"] or "", text
-
-
 def outage_lines(outages: QueryResult) -> Iterator[str]:
     """Describe the rows of the query `outages` that cost the most messages."""
     rows = _rows_by_column(outages)
     rows.sort(key=lambda row: (-row["failed"] - row["waiting"], -row["peak_backlog"]))
     for outage in rows[:SHOWN_CAUSES]:
-        yield _outage_sentence(outage)
+        start = format_cell("started_at", outage["started_at"])
+        end = format_cell("ended_at", outage["ended_at"])
+        period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
+        counts = [
+            f"{format_amount(outage[key])} {text}" for key, text in _FATES.items() if outage[key]
+        ]
+        yield f"Outage of {outage['outage']} {period}: {', '.join(counts)}."
         # This column says why MQ could not send the messages to another host.
         if outage["no_other_route"]:
             yield f"Why no other route: {outage['no_other_route']}"
     if rows[SHOWN_CAUSES:]:
         yield "`clwl ask outages` lists the other outages."
-
-
-def _outage_sentence(outage: Row) -> str:
-    start = format_cell("started_at", outage["started_at"])
-    end = format_cell("ended_at", outage["ended_at"])
-    period = f"from {start} to {end}" if end else f"since {start}, with no end recorded"
-    counts = [
-        f"{format_amount(outage[column])} {text}"
-        for column, text in _FATES.items()
-        if outage[column]
-    ]
-    return f"Outage of {outage['outage']} {period}: {', '.join(counts)}."
 
 
 def gates_text(report: ValidationReport) -> str:

@@ -18,16 +18,6 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
     """
     if not counts.totals:
         return
-    yield from (Text(), _totals_table(counts))
-    problems = [_problem_row(ending, messages) for ending, messages in counts.problems[:limit]]
-    if problems and len(counts.problems) > 1:  # The verdict describes a single one.
-        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
-    more = counts.problems[limit:]
-    if limit and more:
-        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")
-
-
-def _totals_table(counts: DispositionCounts) -> Listing:
     heading = "expected messages" if counts.is_expected else "messages"
     rows = [
         (disposition.value.replace("_", " "), format_amount(messages))
@@ -35,7 +25,14 @@ def _totals_table(counts: DispositionCounts) -> Listing:
     ]
     if counts.delays.messages:
         rows.append(("(arrived late)", format_amount(counts.delays.messages)))
-    return Listing(("final disposition", heading), rows, {heading})
+    yield from (Text(), Listing(("final disposition", heading), rows, {heading}))
+
+    problems = [_problem_row(ending, messages) for ending, messages in counts.problems[:limit]]
+    if problems and len(counts.problems) > 1:  # The verdict describes a single one.
+        yield from (Text(), Listing(("messages", "problem"), problems, {"messages"}))
+    more = counts.problems[limit:]
+    if limit and more:
+        yield Text(f"and {counted(len(more), 'more problem')}", style="dim")
 
 
 def _problem_row(ending: Ending, messages: float) -> tuple[str, str]:

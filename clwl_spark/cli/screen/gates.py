@@ -84,7 +84,6 @@ th { font-size: .85rem; font-weight: 600; color: var(--dim); }
 
 def gates_page(report: ValidationReport) -> str:
     not_passed = _not_passed(report)
-    passed = report.having(GateVerdict.PASSED)
     body = [
         f"<h1>{escape(_subject(report))}</h1>",
         f'<p class="verdict {_report_css_class(report)}">{escape(gates_summary(report))}</p>',
@@ -97,7 +96,14 @@ def gates_page(report: ValidationReport) -> str:
     ]
     if not_passed:
         body += ["<h2>Needs attention</h2>", *map(_gate_article, not_passed)]
-    body += ["<h2>Passed</h2>", _passed_gates_html(passed)]
+    passed = [
+        f"<tr><td>{escape(result.gate)}</td><td>{escape(result.title)}</td></tr>"
+        for result in report.having(GateVerdict.PASSED)
+    ]
+    body.append(
+        f"<h2>Passed</h2><details><summary>{counted(len(passed), 'gate')}</summary>"
+        f'<div class="wide"><table><tbody>{"".join(passed)}</tbody></table></div></details>'
+    )
     return html_page(f"{escape(_subject(report))}: gates", _STYLE, "".join(body))
 
 
@@ -203,17 +209,6 @@ def _row_html(names: Sequence[str], row: Row) -> str:
     values = without_nulls(row)
     cells = (f'<td data-name="{escape(x)}">{escape(str(values.get(x, "")))}</td>' for x in names)
     return f"<tr>{''.join(cells)}</tr>"
-
-
-def _passed_gates_html(results: Sequence[GateResult]) -> str:
-    lines = "".join(
-        f"<tr><td>{escape(result.gate)}</td><td>{escape(result.title)}</td></tr>"
-        for result in results
-    )
-    return (
-        f"<details><summary>{counted(len(results), 'gate')}</summary>"
-        f'<div class="wide"><table><tbody>{lines}</tbody></table></div></details>'
-    )
 
 
 _TERMINAL_ROWS: Final = 10

@@ -26,7 +26,11 @@ _UNKNOWN: Final = "?"
 
 
 def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
-    rows = [_maintenance_row(table) for table in upkeep.tables if _has_changes(table)]
+    rows = []
+    for table in upkeep.tables:
+        is_changed = table.files_after != table.files_before or table.log_checkpoint is not None
+        if is_changed or table.files_deleted or table.log_files_deleted:
+            rows.append(_maintenance_row(table))
     if upkeep.checkpoints:
         label = counted(len(upkeep.checkpoints), "old checkpoint")
         rows.append(row_of(label, "", "", "", "", "", upkeep.checkpoint_bytes, ""))
@@ -37,11 +41,6 @@ def maintenance_table(upkeep: Upkeep, *, dry_run: bool) -> Listing:
     return Listing(
         ("Table", *_MAINTENANCE_NUMBERS, "Log checkpoint"), rows, _MAINTENANCE_NUMBERS, title
     )
-
-
-def _has_changes(table: TableUpkeep) -> bool:
-    changed = table.files_after != table.files_before or table.log_checkpoint is not None
-    return changed or bool(table.files_deleted or table.log_files_deleted)
 
 
 def _maintenance_row(table: TableUpkeep) -> list[Cell]:

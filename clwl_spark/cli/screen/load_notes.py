@@ -90,7 +90,11 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
         yield f"{warning.file}:{warning.line}: {warning.message}{repeats}"
     if more := summary.warnings[MAX_LISTED_FILES:]:
         yield f"and {counted(len(more), 'more warning')}: --json lists them all"
-    yield from _unused_field_notes(summary)
+    # Name only the first of the files with the same unused fields.
+    alike = group_by(summary.unused, lambda file: tuple(summary.unused[file]))
+    for fields, files in list(alike.items())[:MAX_LISTED_FILES]:
+        names = ", ".join(fields[:MAX_LISTED_FILES]) + and_more(len(fields) - MAX_LISTED_FILES)
+        yield f"{files[0]}: unused fields: {names}. --keep-columns stores those that you name"
     if summary.renumbered:
         yield (
             f"the sequence numbers of {first_names(summary.renumbered)} restart, so put_seq is "
@@ -102,14 +106,6 @@ def _table_notes(summary: LoadSummary) -> Iterator[str]:
             "queue manager's last one in the lake, so keys may repeat; "
             "--map put_seq= numbers puts by time instead"
         )
-
-
-def _unused_field_notes(summary: LoadSummary) -> Iterator[str]:
-    # Name only the first of the files with the same unused fields.
-    alike = group_by(summary.unused, lambda file: tuple(summary.unused[file]))
-    for fields, files in list(alike.items())[:MAX_LISTED_FILES]:
-        names = ", ".join(fields[:MAX_LISTED_FILES]) + and_more(len(fields) - MAX_LISTED_FILES)
-        yield f"{files[0]}: unused fields: {names}. --keep-columns stores those that you name"
 
 
 def _trace_notes(notes: TraceNotes) -> Iterator[str]:

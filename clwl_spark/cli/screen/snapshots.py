@@ -17,6 +17,7 @@ from clwl_spark.lakehouse.stored_snapshots.listing import SnapshotEntry
 from clwl_spark.mq.attributes import ATTRIBUTES, effective_value
 from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import group_by, pick, without_empty
 from clwl_spark.snapshots import diff
@@ -68,16 +69,11 @@ def snapshots_table(entries: Sequence[SnapshotEntry]) -> Listing:
             for name in WRITABLE
             if entry.rows[name] and name not in UNCOUNTED
         )
-        rows.append((entry.snapshot_id, valid_from, _status_text(entry), base, counts))
+        replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
+        status = "being written" if entry.being_written else f"{entry.status}{replaced}"
+        rows.append((entry.snapshot_id, valid_from, status, base, counts))
     headings = ("snapshot", "valid from", "status", "base", "rows")
     return Listing(headings, rows, title=counted(len(entries), "snapshot"))
-
-
-def _status_text(entry: SnapshotEntry) -> str:
-    if entry.being_written:
-        return "being written"
-    replaced = f", replaced by {entry.replaced_by}" if entry.replaced_by else ""
-    return f"{entry.status}{replaced}"
 
 
 def export_table(document: dict[str, Any]) -> Listing:
@@ -118,7 +114,8 @@ def render_diff(difference: diff.SnapshotDiff) -> Iterator[Text]:
     if not objects:
         yield Text(f"{names} have the same topology")
         return
-    counts = _counts_by_kind(objects)
+    kinds = Counter(changes[0][diff.CHANGE] for changes in objects)
+    counts = ", ".join(f"{kinds[kind]:,} {kind.lower()}" for kind in among(_STYLES, kinds))
     yield Text(f"{names} differ in {counted(len(objects), 'object')}: {counts}", "bold")
     yield Text()
     by_location = group_by(objects[:MAX_DIFF_OBJECTS], lambda changes: change_location(changes[0]))
@@ -128,12 +125,6 @@ def render_diff(difference: diff.SnapshotDiff) -> Iterator[Text]:
     more = len(objects[MAX_DIFF_OBJECTS:])
     if more:
         yield Text(f"and {more:,} more; --json lists them all")
-
-
-def _counts_by_kind(objects: Iterable[list[Change]]) -> str:
-    """Return a text such as "2 added, 1 changed"."""
-    kinds = Counter(changes[0][diff.CHANGE] for changes in objects)
-    return ", ".join(f"{kinds[kind]:,} {kind.lower()}" for kind in _STYLES if kinds[kind])
 
 
 def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
@@ -209,8 +200,12 @@ def change_text(changes: Sequence[Change], where: str = "") -> str:
     key = changes[0][diff.KEY]
     kind = changes[0][diff.CHANGE]
     if kind == diff.CHANGED:
-        transitions = ", ".join(_transition_text(table, change) for change in changes)
-        return f"{_object_text(table, key, {})}{where}: {transitions}"
+        transitions = []
+        for change in changes:
+            old = attribute_text(table, change[diff.ATTRIBUTE], change[diff.OLD])
+            new = attribute_text(table, change[diff.ATTRIBUTE], change[diff.NEW])
+            transitions.append(f"{old} -> {new}")
+        return f"{_object_text(table, key, {})}{where}: {', '.join(transitions)}"
     side = diff.OLD if kind == diff.REMOVED else diff.NEW
     values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
     return _object_text(table, key, values) + where
@@ -233,12 +228,6 @@ def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) 
         if column and value not in ("", effective_value(table, column, None)):
             parts.append(attribute_text(table, column, value))
     return " ".join(parts)
-
-
-def _transition_text(table: str, change: Change) -> str:
-    old = attribute_text(table, change[diff.ATTRIBUTE], change[diff.OLD])
-    new = attribute_text(table, change[diff.ATTRIBUTE], change[diff.NEW])
-    return f"{old} -> {new}"
 
 
 def attribute_text(table: str, column: str, value: object) -> str:

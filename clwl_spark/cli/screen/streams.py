@@ -42,16 +42,24 @@ class Screen:
     def show(self, *parts: RenderableType) -> None:
         if self.as_json or self.quiet:
             return
-        _console(self.out).print(SafeRenderable(Group(*parts)), crop=False)
+        width = None if self.out.isatty() or "COLUMNS" in os.environ else PIPED_WIDTH
+        # Names may hold brackets and colons, as topic strings do; styles are those of `Text`.
+        console = Console(file=self.out, width=width, markup=False, emoji=False)
+        console.print(SafeRenderable(Group(*parts)), crop=False)
 
     def document(self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]) -> None:
         """Print a command's result as JSON with the engine's name, but only with `--json`."""
-        if self.as_json:
-            if self.engine:
-                content = self._with_engine(content)
-            text = json.dumps(content, indent=2, ensure_ascii=False, default=str)
-            self.out.write(_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n")
-            self.out.flush()
+        if not self.as_json:
+            return
+        if self.engine:
+            extra = self.extra()
+            if isinstance(content, Mapping):
+                content = {**content, **extra, "engine": content.get("engine") or self.engine}
+            else:
+                content = [{**document, **extra, "engine": self.engine} for document in content]
+        text = json.dumps(content, indent=2, ensure_ascii=False, default=str)
+        self.out.write(_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n")
+        self.out.flush()
 
     def write(self, text: str) -> None:
         """Write raw text to standard output, replacing control characters only on a terminal."""
@@ -67,15 +75,6 @@ class Screen:
         """Print lines on standard error, also with `--json` or `--quiet`."""
         for line in lines:
             note(line)
-
-    def _with_engine(
-        self, content: Mapping[str, Any] | Sequence[Mapping[str, Any]]
-    ) -> Mapping[str, Any] | list[Mapping[str, Any]]:
-        """Return a JSON result with the engine's name and extra keys in each top-level object."""
-        extra = self.extra()
-        if isinstance(content, Mapping):
-            return {**content, **extra, "engine": content.get("engine") or self.engine}
-        return [{**document, **extra, "engine": self.engine} for document in content]
 
     @contextmanager
     def others_to_stderr(self) -> Iterator[None]:
@@ -110,10 +109,3 @@ class Screen:
 def note(line: str) -> None:
     """Print one line on standard error, with any control characters replaced."""
     sys.stderr.write(stderr_line(line))
-
-
-def _console(out: TextIO) -> Console:
-    """Return a console as wide as the terminal or, for a pipe, wide enough for tables."""
-    width = None if out.isatty() or "COLUMNS" in os.environ else PIPED_WIDTH
-    # Names may hold brackets and colons, as topic strings do; styles are those of `Text`.
-    return Console(file=out, width=width, markup=False, emoji=False)

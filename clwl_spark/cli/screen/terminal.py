@@ -120,7 +120,9 @@ class Listing:
         """Yield the table's lines for a terminal of this width."""
         if self.title:
             yield from wrap_text(Text(self.title, "bold"), width)
-        used = [column for column in range(len(self.headings)) if self._has_values(column)]
+        used = [
+            column for column in range(len(self.headings)) if any(row[column] for row in self.rows)
+        ]
         sizes = self._column_widths(used, width)
         if sizes:
             yield from self._grid_lines(sizes, width)
@@ -135,9 +137,6 @@ class Listing:
         for row in self.rows:
             fields = [self._labelled_cell(row, column) for column in used if row[column]]
             yield from _record_lines(fields, width)
-
-    def _has_values(self, column: int) -> bool:
-        return any(row[column] for row in self.rows)
 
     def _is_number(self, column: int) -> bool:
         return self.headings[column] in self.numbers
@@ -315,16 +314,12 @@ def flatten_document(document: object, path: str = "") -> Iterator[tuple[str, An
     if not isinstance(document, dict):
         yield path or _ROWS, document
         return
-    if path and _are_alike_objects(document.values()):
+    all_objects = all(isinstance(value, dict) for value in document.values())
+    if path and all_objects and len(set(map(tuple, document.values()))) == 1:
         yield path, [{"name": name, **row} for name, row in document.items()]
         return
     for key, value in document.items():
         yield from flatten_document(value, f"{path}.{key}" if path else key)
-
-
-def _are_alike_objects(values: Collection[Any]) -> bool:
-    all_objects = all(isinstance(value, dict) for value in values)
-    return all_objects and len(set(map(tuple, values))) == 1
 
 
 def document_parts(document: object) -> Iterator[RenderableType]:

@@ -104,13 +104,12 @@ def _table_html(answer: QueryResult) -> str:
     )
     lines = ""
     for row in answer.rows:
-        cells = zip(answer.columns, row, classes, strict=True)
-        lines += f"<tr>{''.join(_cell_html(*cell) for cell in cells)}</tr>"
+        cells = "".join(
+            f"<td{css}>{escape(format_cell(column, value))}</td>"
+            for column, value, css in zip(answer.columns, row, classes, strict=True)
+        )
+        lines += f"<tr>{cells}</tr>"
     return _scrolling_table(heads, lines, answer.question.question)
-
-
-def _cell_html(column: str, value: object, kind: str) -> str:
-    return f"<td{kind}>{escape(format_cell(column, value))}</td>"
 
 
 def _scrolling_table(heads: str, lines: str, label: str) -> str:
@@ -179,18 +178,7 @@ def _formatted(row: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _failures_report(rows: list[dict[str, Any]], *, has_more: bool) -> Iterator[RenderableType]:
-    yield from verdict_lines(Assessment(Verdict.HARM, _failures_sentence(rows, has_more=has_more)))
-    yield ""
-    for row in rows:
-        yield from _failure_lines(row)
-    yield ""
-
-
-def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
-    """Return the verdict on the rows of the query `failures`: how many messages do not arrive.
-
-    `has_more` means that the row limit cut the result, so that the total is a lower bound.
-    """
+    """Yield the verdict and the rows of the query `failures`, which a row limit may have cut."""
     total = sum(row["failed"] for row in rows)
     verb = plural(total, "does not arrive", "do not arrive")
     # `is_expected` marks an estimated count. The column is absent if no row has one.
@@ -201,7 +189,12 @@ def _failures_sentence(rows: list[dict[str, Any]], *, has_more: bool) -> str:
     waiting = sum(row["failed"] for row in rows if row["disposition"] == Disposition.WAITING)
     if waiting:
         text += f" so far: {describe_undelivered(waiting, total - waiting)}"
-    return f"{text}."
+
+    yield from verdict_lines(Assessment(Verdict.HARM, f"{text}."))
+    yield ""
+    for row in rows:
+        yield from _failure_lines(row)
+    yield ""
 
 
 def _messages_text(row: Mapping[str, Any], column: str) -> str:

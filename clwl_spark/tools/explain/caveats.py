@@ -9,8 +9,9 @@ its `name` is the object at which name resolution ended, and its `reason` is 0 u
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import accumulate
-from typing import Final, NamedTuple
+from typing import Final
 
 from pyspark.sql import DataFrame
 from pyspark.sql import Row as SparkRow
@@ -176,9 +177,11 @@ def _pubscope_note(
     rows = scopes_with_origin(strings, views, topology, c.PUB_SCOPE).collect()
     if not rows or rows[0][REACH] != Reach.QMGR:
         return ""
+    topic = rows[0]
+    where = f"in cluster {topic[c.CLUSTER]}" if topic[c.CLUSTER] else "not shared"
     return (
-        f"topic {_topic_text(rows[0])} has PUBSCOPE(QMGR): only subscribers on {put.qmgr} "
-        "receive the publication"
+        f"topic {topic[c.TOPIC]} on {topic[c.QMGR]} ({where}) has PUBSCOPE(QMGR): only subscribers "
+        f"on {put.qmgr} receive the publication"
     )
 
 
@@ -202,11 +205,6 @@ def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
             f"of {topic}"
         )
     return f"{put.qmgr} is itself a topic host of {topic}, so it does not choose one"
-
-
-def _topic_text(row: SparkRow) -> str:
-    where = f"in cluster {row[c.CLUSTER]}" if row[c.CLUSTER] else "not shared"
-    return f"{row[c.TOPIC]} on {row[c.QMGR]} ({where})"
 
 
 _MAX_HOSTS: Final = 20
@@ -376,7 +374,8 @@ def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
 
 
 def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
-    for kind, name, matches in _names_in_any_case(put):
+    for kind, name, rows, column in _names_in_any_case(put):
+        matches = [(row[c.QMGR], row[column]) for row in rows]
         other_spellings = {spelling for _, spelling in matches} - {name}
         for other in sorted(other_spellings):
             # A queue manager is its own host, which is not worth saying.
@@ -392,63 +391,35 @@ def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
             )
 
 
-class _Spellings(NamedTuple):
-    """A name that a put uses, and the (queue manager, name) of objects that have it in any case."""
+def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, Iterable[Row], str]]:
+    """Yield each name whose letter case could change a put's route, with its namesakes.
 
-    kind: str
-    name: str
-    matches: list[tuple[str, str]]
-
-
-def _spellings(kind: str, name: str, rows: Iterable[Row], column: str) -> _Spellings:
-    return _Spellings(kind, name, [(row[c.QMGR], row[column]) for row in rows])
-
-
-def _names_in_any_case(put: PlannedPut) -> Iterator[_Spellings]:
-    """Yield the objects that match each name whose letter case could change a put's route."""
-    if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
-        yield from _topic_string_spellings(put)
-        return
-    if put.candidates and not put.is_delivery:
-        yield _queue_spellings(put, put.name)
-    if put.plan[c.FAILED_OBJECT]:
-        yield _failed_object_spellings(put)
-    names_other_qmgr = put.named_qmgr and put.named_qmgr != put.qmgr
-    fails_or_leaves_by_xmitq = put.reason or put.plan[c.KIND] == PlanKind.XMITQ
-    if names_other_qmgr and fails_or_leaves_by_xmitq:
-        yield _qmgr_spellings(put, put.named_qmgr)
-        # An alias or a transmission queue can stand for the queue manager.
-        yield _queue_spellings(put, put.named_qmgr)
-
-
-def _topic_string_spellings(put: PlannedPut) -> Iterator[_Spellings]:
-    """Yield the topic objects at each level of a topic string, ignoring letter case.
-
-    This is only for a publication that stays on its queue manager, because it may have missed a
-    cluster topic whose string differs in case.
+    An item has the kind of object, the name, the rows that have it in any case, and their column.
     """
-    strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
-    for string in strings:
-        topics = put.index.lookup(TOPICS, c.TOPICSTR, [string], any_case=True)
-        yield _spellings("topic string", string, topics, c.TOPICSTR)
+    in_any_case = partial(put.index.lookup, any_case=True)
+    if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
+        # A publication that stays local may have missed a cluster topic that differs in case.
+        strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
+        for string in strings:
+            yield "topic string", string, in_any_case(TOPICS, c.TOPICSTR, [string]), c.TOPICSTR
+        return
 
+    if put.candidates and not put.is_delivery:
+        yield "queue", put.name, queues_named(put, put.name), c.QUEUE
+    failed = put.plan[c.FAILED_OBJECT]
+    if failed and put.plan[c.KIND] == PlanKind.TOPIC:
+        yield "topic", failed, in_any_case(TOPICS, c.TOPIC, [failed]), c.TOPIC
+    elif failed:
+        yield "queue", failed, queues_named(put, failed), c.QUEUE
 
-def _queue_spellings(put: PlannedPut, name: str) -> _Spellings:
-    return _spellings("queue", name, queues_named(put, name), c.QUEUE)
-
-
-def _failed_object_spellings(put: PlannedPut) -> _Spellings:
-    name = put.plan[c.FAILED_OBJECT]
-    if put.plan[c.KIND] == PlanKind.TOPIC:
-        topics = put.index.lookup(TOPICS, c.TOPIC, [name], any_case=True)
-        return _spellings("topic", name, topics, c.TOPIC)
-    return _queue_spellings(put, name)
-
-
-def _qmgr_spellings(put: PlannedPut, qmgr: str) -> _Spellings:
-    members = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr], any_case=True)
-    defined = put.index.lookup(QUEUE_MANAGERS, c.QMGR, [qmgr], any_case=True)
-    return _spellings("queue manager", qmgr, [*members, *defined], c.QMGR)
+    qmgr = put.named_qmgr
+    fails_or_leaves_by_xmitq = put.reason or put.plan[c.KIND] == PlanKind.XMITQ
+    if qmgr and qmgr != put.qmgr and fails_or_leaves_by_xmitq:
+        members = in_any_case(CLUSTER_CHANNELS, c.QMGR, [qmgr])
+        defined = in_any_case(QUEUE_MANAGERS, c.QMGR, [qmgr])
+        yield "queue manager", qmgr, [*members, *defined], c.QMGR
+        # An alias or a transmission queue can stand for the queue manager.
+        yield "queue", qmgr, queues_named(put, qmgr), c.QUEUE
 
 
 def _check_blocked_wildcards(put: PlannedPut) -> Iterator[Finding]:
@@ -476,19 +447,19 @@ def _check_all_put_disabled(put: PlannedPut) -> Iterator[Finding]:
 def _check_incomplete_queues(put: PlannedPut) -> Iterator[Finding]:
     # This is False if only a filtered DISPLAY listed the queues, and None if it is unknown.
     is_complete = put.index.qmgr(put.qmgr).get(c.QUEUES_COMPLETE)
-    partial = (
+    gap = (
         f"the snapshot may not have all queues of {put.qmgr}"
         if is_complete is None
         else f"the queues of {put.qmgr} come only from a filtered DISPLAY"
     )
     xmitq = None if put.reason or is_complete else put.plan[c.XMITQ]
     if put.reason in UNKNOWN_NAME_REASONS and is_complete is False:
-        yield _caveat(put, f"{partial}, so it may define the missing name", is_warning=True)
+        yield _caveat(put, f"{gap}, so it may define the missing name", is_warning=True)
     # `put.own` returns the queue's definition on the putting queue manager, or None.
     elif xmitq and not xmitq.startswith("SYSTEM.") and put.own(xmitq) is None:
         yield _caveat(
             put,
-            f"{partial}, so transmission queue {xmitq} is assumed to exist. If it does not, "
+            f"{gap}, so transmission queue {xmitq} is assumed to exist. If it does not, "
             "MQOPEN fails with 2196 (XMITQ) or 2197 (DEFXMITQ)",
             is_warning=True,
         )

@@ -336,8 +336,13 @@ def build_explanation(
     findings = flow_findings(paths, flow)
     readers = readers_for_put(put)
     excluded = excluded_subscriptions(paths, flow)
-    warnings = [
-        *_undefined_sender_warnings(request.qmgr, plan, sender),
+    warnings = []
+    if plan[c.REASON] != 0 and not sender.is_defined:
+        warnings.append(
+            f"snapshot {plan[c.SNAPSHOT_ID]} has no definitions of queue manager {request.qmgr}. "
+            "Check the name (names are case-sensitive), or ingest its definitions"
+        )
+    warnings += [
         *caveat_warnings,
         *_later_failures(flow),
         *(finding.summary for finding in findings if finding.impact == Impact.RISK),
@@ -422,16 +427,6 @@ def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[st
     return len(recorded.intersection(pairs))
 
 
-def _undefined_sender_warnings(qmgr: str, plan: Row, sender: SenderDetails) -> list[str]:
-    if plan[c.REASON] == 0 or sender.is_defined:
-        return []
-    text = (
-        f"snapshot {plan[c.SNAPSHOT_ID]} has no definitions of queue manager {qmgr}. Check the "
-        "name (names are case-sensitive), or ingest its definitions"
-    )
-    return [text]
-
-
 def _later_failures(flow: Flow) -> list[str]:
     return [
         f"messages are {ending.phrase}: {ending.detail}"
@@ -440,39 +435,29 @@ def _later_failures(flow: Flow) -> list[str]:
     ]
 
 
-def _first_open_result(request: ExplainRequest, plan: Row, sender: SenderDetails) -> str:
-    """Describe what a sender's query to the full repositories would yield for an uncached name.
-
-    Clusters that the sender is not in cannot supply it (P35).
-
-    `sender.asks` lists the full repositories that it would ask.
-    """
-    if plan[c.REASON] in UNKNOWN_NAME_REASONS:
-        return f"the lookup fails, because it is only in clusters that {request.qmgr} is not in"
-    if sender.asks:
-        return f"it would learn this from {' and '.join(sender.asks)}"
-    return "no full repository can answer, so this result uses other queue managers' definitions"
-
-
-def _first_open_note(request: ExplainRequest, name: str, plan: Row, sender: SenderDetails) -> str:
+def _first_open_note(qmgr: str, plan: Row, asks: Sequence[str]) -> str:
+    """Describe what the full repositories in `asks` would answer about an uncached name."""
+    name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
     # A queue manager that asks only itself is a full repository.
-    if list(sender.asks) == [request.qmgr]:
+    if list(asks) == [qmgr]:
         return (
-            f"{request.qmgr} is a full repository, but its DISPLAY output was filtered or covers "
+            f"{qmgr} is a full repository, but its DISPLAY output was filtered or covers "
             f"only one object, so the definitions of {name} are used"
         )
-    return (
-        f"{request.qmgr} has not yet looked up {name} or a queue manager that hosts it; "
-        f"{_first_open_result(request, plan, sender)}"
-    )
+
+    result = "no full repository can answer, so this result uses other queue managers' definitions"
+    if plan[c.REASON] in UNKNOWN_NAME_REASONS:  # Only its own clusters can supply a name (P35).
+        result = f"the lookup fails, because it is only in clusters that {qmgr} is not in"
+    elif asks:
+        result = f"it would learn this from {' and '.join(asks)}"
+    return f"{qmgr} has not yet looked up {name} or a queue manager that hosts it; {result}"
 
 
 def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
     plan = answer.plan
     notes = []
     if plan[c.FIRST_OPEN]:
-        name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
-        notes.append(f"first open: {_first_open_note(request, name, plan, sender)}")
+        notes.append(f"first open: {_first_open_note(request.qmgr, plan, sender.asks)}")
     # This is the note on why a publication stays on its queue manager.
     if sender.stays:
         notes.append(sender.stays)
@@ -601,7 +586,8 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
     # An edited snapshot is asked about only a few puts, so planning ahead would not pay.
     if snapshot.edits():
         return {}
-    puts = entry_points(network) if _estate_size(snapshot) <= MAX_ESTATE_SIZE else []
+    rows = sum(snapshot.select(table).num_rows for table in ("cluster_channels", "queues"))
+    puts = entry_points(network) if len(snapshot.qmgrs()) * rows <= MAX_ESTATE_SIZE else []
     if not 0 < len(puts) <= MAX_PLANNED_AHEAD:
         return {}
 
@@ -611,9 +597,3 @@ def _plan_ahead(paths: Paths, requests: Collection[Request]) -> Mapping[Request,
         all_hops += with_later_hops(network, first_hops[start : start + _LOOKAHEAD_BATCH])
     paths.plans_of(all_hops)
     return paths.plans
-
-
-def _estate_size(snapshot: Snapshot) -> int:
-    """Estimate the work of listing all possible puts: qmgrs times channel and queue rows."""
-    rows: int = sum(snapshot.select(table).num_rows for table in ("cluster_channels", "queues"))
-    return len(snapshot.qmgrs()) * rows

@@ -64,7 +64,10 @@ def elimination_reasons(
 
     An example is `NETPRTY 3 < 5 on QM2`. `rows` must contain all candidates of the put.
     """
-    positions = _rule_positions(algorithm)
+    positions: dict[int | None, int] = {
+        rule: position for position, rules in enumerate(ORDER[algorithm]) for rule in rules
+    }
+    positions[None] = len(positions)  # A candidate that survives lasts longest.
 
     def lost_at(candidate: Row) -> int:
         return positions[candidate[c.ELIMINATED_BY]]
@@ -85,15 +88,6 @@ def elimination_reasons(
         return describe(_Elimination(row, rivals, qmgr, via))
 
     return [reason(row) for row in rows]
-
-
-def _rule_positions(algorithm: Algorithm) -> dict[int | None, int]:
-    """Return each rule's position in the algorithm. None, for a surviving candidate, is last."""
-    positions: dict[int | None, int] = {
-        rule: position for position, rules in enumerate(ORDER[algorithm]) for rule in rules
-    }
-    positions[None] = len(positions)
-    return positions
 
 
 def _not_in_cluster_text(elimination: _Elimination) -> str:

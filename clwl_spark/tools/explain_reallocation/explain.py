@@ -277,8 +277,11 @@ def explain_message(
     reallocations = rows.join(events, EVENT_ID).orderBy(EVENT_NUMBER).collect()
     documents = []
     for leg in legs:
-        if _is_listed(leg, reallocations):
-            document = _explain_outcome(lake, leg, reallocations, rule_set)
+        history = [row for row in reallocations if _belongs_to_outcome(row, leg)]
+        # A later leg is worth explaining only if it has a stored wait, or met a simulated stop.
+        is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
+        if is_first_route or leg[HELD_UNTIL] or history:
+            document = _explain_outcome(lake, leg, history, rule_set)
             documents.append(_with_stored_wait(document, leg, legs))
     return documents
 
@@ -292,18 +295,6 @@ def _read_legs(lake: Lake, message_id: bytes, qmgr: str | None) -> list[Row]:
         legs = legs.where((F.col(c.QMGR) == qmgr) | (F.col(ORIGIN) == qmgr))
     order = (HOP, c.QMGR, c.PUT_SEQ, c.PUT_TIME, REACHED_AT, c.DEST_QMGR, MESSAGE_KEY, DUPLICATE)
     return with_message_keys(lake, legs).orderBy(*order).collect()
-
-
-def _is_listed(leg: Row, reallocations: Sequence[Row]) -> bool:
-    """Return whether a leg is worth explaining: the message's first, or one where it was delayed.
-
-    A later leg counts if the lake has a wait for it, or if it has a row in `reallocations`, which
-    are the results of simulated channel stops.
-    """
-    is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
-    has_waited = bool(leg[HELD_UNTIL])
-    met_a_stop = any(_belongs_to_outcome(row, leg) for row in reallocations)
-    return is_first_route or has_waited or met_a_stop
 
 
 def _with_stored_wait(document: Document, leg: Row, legs: Sequence[Row]) -> Document:
@@ -351,19 +342,21 @@ def parse_message_id(text: str) -> bytes:
         ) from error
 
 
-def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleSet) -> Document:
+def _explain_outcome(lake: Lake, outcome: Row, history: Sequence[Row], rules: RuleSet) -> Document:
     """Build the JSON that says where a routed message is, and what each channel stop did to it.
 
-    `rows` are the stored rows of `reallocations` for its MsgId, in order.
+    `history` has its stored rows of `reallocations`, in order.
     """
-    history = [row for row in rows if _belongs_to_outcome(row, outcome)]
     # A message that was not eligible had no candidates.
     evaluated = [row for row in history if row[OUTCOME] in _EVALUATED_OUTCOMES]
     candidates = _candidates_by_situation(lake, outcome, evaluated, rules)
     events = [
         _event_document(row, outcome, candidates.get(_situation_key(row), [])) for row in history
     ]
-    channel, xmitq = _current_route(outcome, history)
+    channel, xmitq = outcome[c.CHANNEL], outcome[c.XMITQ]
+    for row in history:
+        if row[OUTCOME] == Reallocation.MOVED.value:
+            channel, xmitq = row[TO_CHANNEL], row[TO_XMITQ]
     sent = None if channel is None else _why_sent(lake, outcome, channel, history)
     summary = sent or _describe_location(outcome, channel, xmitq, history)
     if history:
@@ -380,13 +373,6 @@ def _explain_outcome(lake: Lake, outcome: Row, rows: Sequence[Row], rules: RuleS
         "summary": summary,
         "events": events,
     }
-
-
-def _current_route(outcome: Row, history: Sequence[Row]) -> tuple[str | None, str | None]:
-    for row in reversed(history):
-        if row[OUTCOME] == Reallocation.MOVED.value:
-            return row[TO_CHANNEL], row[TO_XMITQ]
-    return outcome[c.CHANNEL], outcome[c.XMITQ]
 
 
 def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
@@ -494,22 +480,19 @@ def _candidates_by_situation(
     """
     if not reallocations:
         return {}
+
     # The snapshot ID is blank because each situation supplies its own.
     request = Request("", *(outcome[column] for column in REQUEST_COLUMNS))
     puts = {(request, _situation_key(row)) for row in reallocations}
     planned = plan_privately(partial(plan_stops, puts, rules), lake, rules)
-    return {
-        situation: _with_reasons(routes.plan.candidates, outcome, rules)
-        for (_, situation), routes in planned.items()
-    }
-
-
-def _with_reasons(candidates: Sequence[Document], outcome: Row, rules: RuleSet) -> list[Document]:
-    ordered = sorted(candidates, key=itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER))
-    reasons = elimination_reasons(ordered, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
-    for candidate, why in zip(ordered, reasons, strict=True):
-        candidate["why"] = why
-    return ordered
+    by_situation = {}
+    for (_, situation), routes in planned.items():
+        ordered = sorted(routes.plan.candidates, key=itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER))
+        reasons = elimination_reasons(ordered, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
+        for candidate, why in zip(ordered, reasons, strict=True):
+            candidate["why"] = why
+        by_situation[situation] = ordered
+    return by_situation
 
 
 def _event_document(row: Row, outcome: Row, candidates: list[Document]) -> Document:

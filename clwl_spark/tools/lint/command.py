@@ -12,7 +12,6 @@ from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, s
 from clwl_spark.cli.base.runner import LakeOrFiles, execute, open_screen
 
 if TYPE_CHECKING:
-    from clwl_spark.cli.screen.streams import Screen
     from clwl_spark.lakehouse.context import Context
     from clwl_spark.lakehouse.validate.results import ValidationReport
     from clwl_spark.lakehouse.validate.suites import Gate, Gates
@@ -101,13 +100,6 @@ def _exit_code(_options: LintOptions, result: LintResult) -> int:
     return int(result.failed)
 
 
-def _print_rules(screen: Screen, rules: LintRules) -> None:
-    from clwl_spark.cli.screen.gates import rule_list
-
-    screen.document(rules.to_json())
-    screen.show(rule_list(rules.rules))
-
-
 def main(common: LakeOrFiles, options: LintOptions) -> int:
     """Review a cluster's design: repositories, channels, weights, ranks and binding.
 
@@ -124,6 +116,10 @@ def main(common: LakeOrFiles, options: LintOptions) -> int:
     clwl lint --rules
     """
     if options.rules:
-        _print_rules(open_screen(common, options), LintRules(options.suites.all))
+        from clwl_spark.cli.screen.gates import rule_list
+
+        screen = open_screen(common, options)
+        screen.document(LintRules(options.suites.all).to_json())
+        screen.show(rule_list(options.suites.all))
         return 0
     return execute(common, options, run, show, exit_code=_exit_code)

@@ -16,7 +16,6 @@ from typing import Any, Final, NamedTuple
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.basis import read_basis
@@ -136,7 +135,11 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     taken = F.when(F.col(RESTATES).isNull(), F.col("messages")).otherwise(F.col(NEW_MESSAGES))
     runs = lake.read_or_empty(RUNS.name).withColumn("messages", taken)
     done = runs.where((F.col(c.STATUS) == DONE) & F.col("messages").isNotNull())
-    by_engine = _totals_by_engine(done)
+    # The column `engine` is optional, and a run without it counts as Spark's.
+    engine = F.coalesce("engine", F.lit("spark")).alias("engine")
+    sums = (F.sum(name).alias(name) for name in ("messages", "out_of_order", "seconds"))
+    totals = done.groupBy(engine).agg(F.count("*").alias("runs"), *sums)
+    by_engine = collect_dicts(totals.orderBy("engine"))
     reasons = done.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
     rows = collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
     outcomes = [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]
@@ -165,15 +168,6 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
         _gauge("clwl_rejected_messages", "Rejected messages, by error.", rejected),
         *_last_run_metrics(last_run),
     ]
-
-
-def _totals_by_engine(runs: DataFrame) -> list[dict[str, Any]]:
-    # The column `engine` is optional, and a run without it counts as Spark's.
-    engine = F.coalesce("engine", F.lit("spark")).alias("engine")
-    counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
-    sums = (F.sum(name).alias(name) for name in counts)
-    totals = runs.groupBy(engine).agg(F.count("*").alias("runs"), *sums)
-    return collect_dicts(totals.orderBy("engine"))
 
 
 def _last_run_metrics(row: Mapping[str, Any] | None) -> list[LakeMetric]:
@@ -417,7 +411,10 @@ def _earlier_failures(
     if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
         recent_since = max(min(span.last, until) for span in spans if span.first < until) - DAY
     # A snapshot that is no longer valid cannot prove a repair.
-    snapshot_id = newest if _is_valid_snapshot(lake, newest) else None
+    is_valid = lake.exists(SNAPSHOTS.name) and any(
+        ref.snapshot_id == newest for ref in snapshot_catalog(lake).refs
+    )
+    snapshot_id = newest if is_valid else None
     paths_of = paths_by_snapshot(lake, rule_set)
 
     def lasting_between(start: int, end: int, *, is_recent: bool) -> Iterator[DispositionCounts]:
@@ -428,12 +425,6 @@ def _earlier_failures(
 
     yield from lasting_between(recent_since, until, is_recent=True)
     yield from lasting_between(last - LOOK_BACK, recent_since, is_recent=False)
-
-
-def _is_valid_snapshot(lake: Lake, snapshot_id: str) -> bool:
-    return lake.exists(SNAPSHOTS.name) and any(
-        ref.snapshot_id == snapshot_id for ref in snapshot_catalog(lake).refs
-    )
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
@@ -642,7 +633,16 @@ def _prometheus_family(metric: LakeMetric) -> Metric:
 
 
 def _otlp_metric(metric: LakeMetric, metrics: LakeMetrics) -> Document:
-    points = [_otlp_point(sample, metric, metrics) for sample in metric.samples]
+    start = {"startTimeUnixNano": _nanos(metrics.since)} if metric.grows and metrics.since else {}
+    points = [
+        {
+            "timeUnixNano": _nanos(metrics.at),
+            "asDouble": sample.value,
+            "attributes": _otlp_attributes(sample.labels),
+            **start,
+        }
+        for sample in metric.samples
+    ]
     data: Document = {"gauge": {"dataPoints": points}}
     if metric.grows:
         total = {"aggregationTemporality": _CUMULATIVE, "isMonotonic": True}
@@ -650,17 +650,6 @@ def _otlp_metric(metric: LakeMetric, metrics: LakeMetrics) -> Document:
     # The unit "1" means a ratio to Prometheus, which would append _ratio to the name of a count.
     unit = _UNITS.get(metric.unit, "")
     return {"name": metric.name, "description": metric.words, "unit": unit, **data}
-
-
-def _otlp_point(sample: Sample, metric: LakeMetric, metrics: LakeMetrics) -> Document:
-    point = {
-        "timeUnixNano": _nanos(metrics.at),
-        "asDouble": sample.value,
-        "attributes": _otlp_attributes(sample.labels),
-    }
-    if metric.grows and metrics.since is not None:
-        point["startTimeUnixNano"] = _nanos(metrics.since)
-    return point
 
 
 def _otlp_attributes(labels: Labels) -> list[Document]:

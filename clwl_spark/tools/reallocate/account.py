@@ -8,6 +8,7 @@ is one whose waits are stored in `held_paths`, which then replaces its rows of `
 """
 
 from collections.abc import Collection
+from functools import reduce
 from typing import Final
 
 from pyspark.sql import Column, DataFrame, Window
@@ -158,10 +159,7 @@ def routed_legs(
         parts = [without_held(lake, part, [FIRST_PLAN_ID]) for part in parts]
         parts.append(_held_legs(lake, condition, with_copies=with_copies))
 
-    legs, *others = map(_as_leg, parts)
-    for other in others:
-        legs = legs.union(other)
-    return legs
+    return reduce(DataFrame.union, map(_as_leg, parts))
 
 
 def _held_legs(lake: Lake, condition: Column | None, *, with_copies: bool) -> DataFrame:

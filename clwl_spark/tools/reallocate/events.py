@@ -26,7 +26,6 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING, ChannelType
-from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -193,7 +192,9 @@ def check_channels_exist(lake: TableSource, senders: Sequence[tuple[str, str, st
         return
     topology = read_topology(lake, sorted({snapshot_id for snapshot_id, _, _ in senders}))
     wanted = frame_from_rows(lake.spark, senders, "snapshot_id string, qmgr string, channel string")
-    used = _channels_with_messages(lake, wanted)
+    pairs = wanted.select(c.QMGR, c.CHANNEL).distinct()
+    routed = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
+    used = routed.join(broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
     channels = _cluster_senders(wanted, topology)
     undefined = wanted.join(channels, list(_EVENT_KEY), "left_anti")
     missing = undefined.join(used, [c.QMGR, c.CHANNEL], "left_anti")
@@ -201,12 +202,6 @@ def check_channels_exist(lake: TableSource, senders: Sequence[tuple[str, str, st
         raise _unknown_channel_error(
             row[c.SNAPSHOT_ID], row[c.QMGR], row[c.CHANNEL], channels, topology
         )
-
-
-def _channels_with_messages(lake: TableSource, senders: DataFrame) -> DataFrame:
-    pairs = senders.select(c.QMGR, c.CHANNEL).distinct()
-    used = lake.read(OUTCOMES.name).select(c.QMGR, c.CHANNEL)
-    return used.join(broadcast(pairs), [c.QMGR, c.CHANNEL], "left_semi").distinct()
 
 
 def _cluster_senders(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
@@ -303,7 +298,13 @@ def read_events(lake: Lake, table: str) -> list[ChannelEvent]:
         )
     events = [ChannelEvent(*row) for row in rows]
     for event in events:
-        _check_event_row(event, table)
+        try:
+            check_waiting_options(event.at, event.since, event.backlog, _OPTIONAL_COLUMNS)
+        except UsageError as error:
+            raise UsageError(
+                f"the --events table '{table}' has an invalid row for {event.qmgr} at "
+                f"{format_micros(event.at)}: {error}. Correct that row"
+            ) from error
     return events
 
 
@@ -318,17 +319,6 @@ def _read_event_table(lake: Lake, table: str) -> DataFrame:
     source = DeltaTables(lake.spark, folder or slash) if slash else lake
     timestamps = {column: F.unix_micros(column) for column in (AT, SINCE)}
     return source.read(name, like=replace(CHANNEL_EVENTS, name=name)).withColumns(timestamps)
-
-
-def _check_event_row(event: ChannelEvent, table: str) -> None:
-    try:
-        check_waiting_options(event.at, event.since, event.backlog, _OPTIONAL_COLUMNS)
-    except UsageError as error:
-        at = format_micros(event.at)
-        raise UsageError(
-            f"the --events table '{table}' has an invalid row for {event.qmgr} at {at}: "
-            f"{error}. Correct that row"
-        ) from error
 
 
 def check_waiting_options(
@@ -384,22 +374,19 @@ def resolve_events(lake: Lake, requested: Iterable[ChannelEvent]) -> list[LakeEv
     ]
     check_channels_exist(lake, list(dict.fromkeys(channels)))
 
-    waits = _unchecked_filters(lake, ordered, catalog.refs)
-    numbers = count(_last_event_number(done_events(lake)) + 1)
+    backlogs = _LakeBacklogs(lake, ordered, catalog)
+    (last_number,) = done_events(lake).agg(F.max(EVENT_NUMBER)).collect()[0]
+    numbers = count((last_number or 0) + 1)
     senders = [event.sender for event in ordered]
     statuses = read_sender_statuses(lake, senders, sorted(set(snapshots)))
     events = []
-    for event, snapshot_id, waiting in zip(ordered, snapshots, waits, strict=True):
+    for event, snapshot_id in zip(ordered, snapshots, strict=True):
+        waiting = backlogs.filter_for(event)
         # Only an event that has an effect gets an ID and a number.
         identity = (uuid.uuid4().hex, next(numbers)) if waiting.is_known else ("", 0)
         status = statuses.get((snapshot_id, event.sender), SenderStatus())
         events.append(LakeEvent(*identity, event, snapshot_id, waiting, status.in_doubt))
     return events
-
-
-def _last_event_number(done: DataFrame) -> int:
-    (number,) = done.agg(F.max(EVENT_NUMBER)).first() or (None,)
-    return number or 0
 
 
 def _event_sort_key(event: ChannelEvent) -> tuple[object, ...]:
@@ -414,36 +401,21 @@ def waiting_filters(lake: Lake, events: Sequence[ChannelEvent]) -> list[WaitingF
     Earlier stops are ignored. Raises UnknownEventError if a channel status is needed and no
     snapshot is in force yet.
     """
-    catalog = snapshot_catalog(lake)
-    for event in events:
-        if filter_from_options(event.since, event.backlog) is None:
-            # This call is only a check: it raises if no snapshot is in force.
-            _snapshot_in_force(event, catalog)
-    return _unchecked_filters(lake, events, catalog.refs)
-
-
-def _unchecked_filters(
-    lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef]
-) -> list[WaitingFilter]:
-    """Return a filter for each stopped channel's unsent messages, from options or channel status.
-
-    It does not check that a snapshot is in force.
-    """
-    from_options = [filter_from_options(event.since, event.backlog) for event in events]
-    with_options = list(zip(events, from_options, strict=True))
-    without_option = [event for event, waiting in with_options if waiting is None]
-    backlogs = _LakeBacklogs(lake, without_option, refs)
-    return [waiting or backlogs.filter_for(event) for event, waiting in with_options]
+    backlogs = _LakeBacklogs(lake, events, snapshot_catalog(lake))
+    return [backlogs.filter_for(event) for event in events]
 
 
 class _LakeBacklogs:
     """The channel statuses and stored waits that show which messages wait at some events."""
 
     def __init__(
-        self, lake: Lake, events: Sequence[ChannelEvent], refs: Sequence[SnapshotRef]
+        self, lake: Lake, events: Sequence[ChannelEvent], catalog: SnapshotCatalog
     ) -> None:
-        self._refs = refs
-        self._begins = [ref.valid_from for ref in refs]
+        events = [event for event in events if not filter_from_options(event.since, event.backlog)]
+        for event in events:
+            _snapshot_in_force(event, catalog)  # This raises if no snapshot is in force.
+        self._refs = catalog.refs
+        self._begins = [ref.valid_from for ref in self._refs]
         last_at = max((event.at for event in events), default=0)
         snapshot_ids = [ref.snapshot_id for ref in self._snapshots_until(last_at)]
         senders = [event.sender for event in events]
@@ -458,11 +430,14 @@ class _LakeBacklogs:
         return self._refs[: bisect_right(self._begins, at)]
 
     def filter_for(self, event: ChannelEvent) -> WaitingFilter:
-        """Return the filter for an event without --since or --backlog.
+        """Return the filter for an event, which is that of --since or --backlog if it has either.
 
         The lake's stored waits decide if they show messages waiting at that time, or if they are up
         to date and the channel is down. Otherwise the channel's status decides.
         """
+        if from_options := filter_from_options(event.since, event.backlog):
+            return from_options
+
         snapshots = self._snapshots_until(event.at)
         in_force = snapshots[-1]
         waits = filter_from_status(event.sender, snapshots, self._statuses)
@@ -472,7 +447,9 @@ class _LakeBacklogs:
             for period in self._periods
             if (period[AT_QMGR], period[c.CHANNEL]) == event.sender
         ]
-        starts = _starts_of_waits_at(periods, event.at)
+        starts = [
+            row[REACHED_AT] for row in periods if row[REACHED_AT] <= event.at <= row[HELD_UNTIL]
+        ]
         is_down = status.tier >= TIER_OF_WAITING
         stored_waits_decide = bool(starts) or (self._has_current_waits and is_down)
         if not stored_waits_decide:
@@ -480,30 +457,16 @@ class _LakeBacklogs:
 
         # Some of the reported backlog may have been reallocated since. It is not missing from the
         # lake.
-        moved = _count_moved(periods, waits.put_from or in_force.valid_from, event.at)
+        since = waits.put_from or in_force.valid_from
+        moved = sum(
+            period[WEIGHT]
+            for period in periods
+            if period[WAIT_END] == WaitEnd.MOVED and since <= period[HELD_UNTIL] < event.at
+        )
         # The status shows no backlog, so report the start of the earliest stored wait instead.
         if not waits.is_known:
             waits = WaitingFilter(WaitingBy.TIER, put_from=min(starts))
         return replace(waits, is_stored=True, moved=moved)
-
-
-def _starts_of_waits_at(periods: Sequence[Row], at: int) -> list[int]:
-    return [
-        period[REACHED_AT] for period in periods if period[REACHED_AT] <= at <= period[HELD_UNTIL]
-    ]
-
-
-def _count_moved(periods: Sequence[Row], since: int, before: int) -> int:
-    """Count the messages that MQ reallocated from a channel from `since` until just `before`.
-
-    `periods` are the channel's rows of `wait_periods`. Each has the last time at which its messages
-    waited (HELD_UNTIL), how the wait ended, and their number (WEIGHT).
-    """
-    return sum(
-        period[WEIGHT]
-        for period in periods
-        if period[WAIT_END] == WaitEnd.MOVED and since <= period[HELD_UNTIL] < before
-    )
 
 
 def done_events(lake: Lake) -> DataFrame:

@@ -159,34 +159,23 @@ def _bases_and_stops(
 
 def _direct_plans(plans: Mapping[int, PutPlan], source: TableSource) -> set[int]:
     """Return the plans that publish to a CLROUTE(DIRECT) topic, even without subscribers (P31)."""
-    publications = _publication_requests(plans)
-    if not publications:
-        return set()
-
-    rows = [(plan_id, *request) for plan_id, request in publications.items()]
-    requests = frame_from_rows(source.spark, rows, REQUESTS).withColumnRenamed(c.QMGR, VIEWER)
-    snapshot_ids = sorted({request.snapshot_id for request in publications.values()})
-    topology = read_checked_topology(source, snapshot_ids, checkpoint)
-    keep = materializer_for(len(rows))
-    return {plan_id for (plan_id,) in direct_publications(requests, topology, keep).collect()}
-
-
-def _publication_requests(plans: Mapping[int, PutPlan]) -> dict[int, Request]:
-    publications = {}
+    rows = []
     for plan_id, put in plans.items():
         plan = put.plan
         topic = topic_string(plan)
         if topic is not None:
-            publications[plan_id] = Request(
-                plan[c.SNAPSHOT_ID],
-                plan[c.QMGR],
-                ObjectType.TOPIC.value,
-                topic,
-                "",
-                plan[c.VIA],
-                plan[c.SCOPE],
+            names = (plan[c.QMGR], ObjectType.TOPIC.value, topic, "")
+            rows.append(
+                (plan_id, *Request(plan[c.SNAPSHOT_ID], *names, plan[c.VIA], plan[c.SCOPE]))
             )
-    return publications
+    if not rows:
+        return set()
+
+    requests = frame_from_rows(source.spark, rows, REQUESTS).withColumnRenamed(c.QMGR, VIEWER)
+    snapshot_ids = sorted({snapshot_id for _, snapshot_id, *_ in rows})
+    topology = read_checked_topology(source, snapshot_ids, checkpoint)
+    keep = materializer_for(len(rows))
+    return {plan_id for (plan_id,) in direct_publications(requests, topology, keep).collect()}
 
 
 def favouring_rule(plan: PutPlan, channel: str, algorithm: Algorithm) -> int:

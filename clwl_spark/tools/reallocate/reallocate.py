@@ -97,7 +97,11 @@ def _plan_reroutings(
     The routes are keyed by request_key. They cover the puts of the stop's queue manager that may be
     eligible for reallocation.
     """
-    request_keys = _requests_needing_routes(messages)
+    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
+    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
+    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
+    # The snapshot ID is blank because each stop supplies its own.
+    request_keys = {Request("", *request): key for key, *request in rows}
     reroutings: dict[_Place, dict[int, Rerouting]] = {_place_of(event): {} for event in events}
     wanted = [
         (request, stop)
@@ -110,14 +114,6 @@ def _plan_reroutings(
         by_request_key = reroutings[request.qmgr, stop]
         by_request_key[request_keys[request]] = _rerouting(routes, stop.channel, rules)
     return [(event, reroutings[_place_of(event)]) for event in events]
-
-
-def _requests_needing_routes(messages: DataFrame) -> dict[Request, int]:
-    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
-    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
-    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
-    # The snapshot ID is blank because each stop supplies its own.
-    return {Request("", *request): key for key, *request in rows}
 
 
 def _place_of(event: LakeEvent) -> _Place:

@@ -73,6 +73,10 @@ PLANNED: Final = (_ELIGIBLE, INELIGIBLE_REASONS.index(IneligibleReason.SYSTEM_ME
 """The values of `ineligible` that the event's snapshot can still change."""
 
 
+_Route = tuple[tuple[str, str], int, bool]
+"""A route of a `Rotation`."""
+
+
 class Rerouting(NamedTuple):
     """A put's rotation during a stop, and the `rerouted_result` of each of its routes."""
 
@@ -120,7 +124,12 @@ class Reallocator:
             self._history.reset()
         waiting = self._waiting(event)
         messages = self._messages.take(waiting)
-        results = _possible_results(puts)
+        results: list[Row] = [
+            {OUTCOME: Reallocation.NOT_ELIGIBLE.value, INELIGIBLE_REASON: reason}
+            for reason in INELIGIBLE_REASONS
+        ]
+        for rerouting in puts.values():
+            results += rerouting.results
 
         # Each message gets an index into `results`: its reason to stay, or else its new route.
         request_keys = pd.Index(list(puts), dtype=np.int64)
@@ -137,7 +146,10 @@ class Reallocator:
         columns = {
             **_columns_of(messages),
             **_columns_of(result_table.take(result_index)),
-            **_event_columns(event, len(waiting)),
+            EVENT_ID: pa.repeat(event.event_id, len(waiting)),
+            EVENT_NUMBER: pa.repeat(event.number, len(waiting)),
+            AT: pa.repeat(event.what.at, len(waiting)),
+            FROM_CHANNEL: pa.repeat(event.what.channel, len(waiting)),
             FROM_XMITQ: old_xmitqs,
             TO_CHANNEL: self._channel[waiting],
             TO_XMITQ: self._xmitq[waiting],
@@ -185,7 +197,9 @@ class Reallocator:
         chosen += starts[put]
 
         # Only the choice of a route in a rotation advances the balancing counters.
-        routes = _weighted_channels(rotations, starts.tolist())
+        routes: dict[int, _Route] = {}
+        for rotation, start in zip(rotations, starts.tolist(), strict=False):
+            routes.update(enumerate(rotation.routes, start))
         balanced_choices = chosen[np.isin(chosen, list(routes))]
         rows = _totals_by_channel(balanced_choices, routes)
         history.add_choices(rows, len(balanced_choices))
@@ -220,16 +234,6 @@ class Reallocator:
         self._put_time[waiting[is_put_again]] = at
 
 
-def _possible_results(puts: Mapping[int, Rerouting]) -> list[Row]:
-    results: list[Row] = [
-        {OUTCOME: Reallocation.NOT_ELIGIBLE.value, INELIGIBLE_REASON: reason}
-        for reason in INELIGIBLE_REASONS
-    ]
-    for rerouting in puts.values():
-        results += rerouting.results
-    return results
-
-
 def _reasons_to_stay(
     messages: pa.Table, put_index: NDArray[np.intp], in_doubt: int
 ) -> NDArray[np.int64]:
@@ -247,30 +251,7 @@ def _reasons_to_stay(
     return reasons
 
 
-class _WeightedChannel(NamedTuple):
-    """A route's (destination queue manager, channel), and its CLWLWGHT."""
-
-    key: tuple[str, str]
-    weight: int
-
-
-def _weighted_channels(
-    rotations: Sequence[Rotation], starts: Sequence[int]
-) -> dict[int, _WeightedChannel]:
-    """Return the channel and CLWLWGHT of every route, numbered across all puts.
-
-    `rotations` has each put's routes, and `starts` the number of each put's first route.
-    """
-    routes = {}
-    for rotation, start in zip(rotations, starts, strict=False):
-        for number, (key, weight, _) in enumerate(rotation.routes, start):
-            routes[number] = _WeightedChannel(key, weight)
-    return routes
-
-
-def _totals_by_channel(
-    chosen: NDArray[np.int64], routes: Mapping[int, _WeightedChannel]
-) -> list[Row]:
+def _totals_by_channel(chosen: NDArray[np.int64], routes: Mapping[int, _Route]) -> list[Row]:
     # In reverse order, a route's first occurrence is its last choice.
     used, from_end, counts = np.unique(chosen[::-1], return_index=True, return_counts=True)
     last_choices = len(chosen) - from_end
@@ -278,10 +259,10 @@ def _totals_by_channel(
     totals: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     uses = zip(used.tolist(), counts.tolist(), last_choices.tolist(), strict=True)
     for number, count, last_choice in uses:
-        route = routes[number]
-        total = totals[route.key]
+        channel_key, weight, _ = routes[number]
+        total = totals[channel_key]
         total[CHOSEN] += count
-        total[FACTOR] += count * (LARGEST_STEP // route.weight)
+        total[FACTOR] += count * (LARGEST_STEP // weight)
         total[LAST_CHOICE] = max(total[LAST_CHOICE], last_choice)
     return [
         {c.DEST_QMGR: qmgr, c.CHANNEL: channel, **total}
@@ -291,16 +272,6 @@ def _totals_by_channel(
 
 def _columns_of(table: pa.Table) -> dict[str, Any]:
     return dict(zip(table.column_names, table.columns, strict=True))
-
-
-def _event_columns(event: LakeEvent, rows: int) -> dict[str, Any]:
-    constants = {
-        EVENT_ID: event.event_id,
-        EVENT_NUMBER: event.number,
-        AT: event.what.at,
-        FROM_CHANNEL: event.what.channel,
-    }
-    return {column: pa.repeat(value, rows) for column, value in constants.items()}
 
 
 def _count(results: Sequence[Row], result_index: NDArray[np.int64]) -> dict[str, Any]:

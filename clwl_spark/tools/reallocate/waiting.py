@@ -82,23 +82,23 @@ INELIGIBLE_REASONS: Final = ("", *(reason.value for reason in IneligibleReason))
 """The reason for each code in column `ineligible`; 0 = eligible."""
 
 
-def queued_legs(lake: Lake) -> DataFrame:
-    """Return the `routed_legs` that put a message on a cluster transmission queue."""
-    # A message that a full transmission queue refused was never on it.
-    is_refused = F.col(WAIT_END).eqNullSafe(WaitEnd.REFUSED.value)
-    return routed_legs(lake).where(F.col(c.CHANNEL).isNotNull() & ~is_refused)
-
-
 def outcomes_on_channels(lake: Lake, channels: DataFrame, at: int | None = None) -> DataFrame:
     """Return the messages that are routed or reallocated to these channels at `at`, sent or not.
 
     Grain: one row per leg, with the columns of `with_puts` and `turn`.
     """
-    outcomes = queued_legs(lake).join(broadcast(channels), [c.QMGR, c.CHANNEL], "left_semi")
+    # A message that a full transmission queue refused was never on it.
+    is_refused = F.col(WAIT_END).eqNullSafe(WaitEnd.REFUSED.value)
+    queued = routed_legs(lake).where(F.col(c.CHANNEL).isNotNull() & ~is_refused)
+    outcomes = queued.join(broadcast(channels), [c.QMGR, c.CHANNEL], "left_semi")
     if at is not None:
         # GONE_AT is when MQ really reallocated the message from this route, or null if it did not.
         outcomes = outcomes.where(F.isnull(GONE_AT) | (F.col(GONE_AT) >= at))
-    return _with_turns(with_puts(lake, outcomes))
+
+    # A turn is the sender's latest put time so far. Sorting by it interleaves the senders on one
+    # XMITQ by time, but keeps each one's messages in put_seq order (SEMANTICS 11, Turns).
+    in_order = Window.partitionBy(c.QMGR, SENDER).orderBy(c.PUT_SEQ)
+    return with_puts(lake, outcomes).withColumn(TURN, F.max(FIRST_PUT_AT).over(in_order))
 
 
 def with_puts(lake: Lake, legs: DataFrame) -> DataFrame:
@@ -118,16 +118,6 @@ def with_puts(lake: Lake, legs: DataFrame) -> DataFrame:
             PUT_AT: F.coalesce(REACHED_AT, F.unix_micros(c.PUT_TIME)),
         }
     )
-
-
-def _with_turns(rows: DataFrame) -> DataFrame:
-    """Add the column `turn`, by which several senders' messages are merged on one XMITQ.
-
-    It is the latest put time so far among the sender's messages. Sorting by it interleaves the
-    senders by time, but keeps each one's messages in put_seq order (SEMANTICS 11, Turns).
-    """
-    in_order = Window.partitionBy(c.QMGR, SENDER).orderBy(c.PUT_SEQ)
-    return rows.withColumn(TURN, F.max(FIRST_PUT_AT).over(in_order))
 
 
 def unsent_outcomes(

@@ -18,7 +18,7 @@ Source: SEMANTICS 3, 4, 7, P16; IBM's page on transmission queues.
 """
 
 import json
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import reduce
 from typing import Any, Final, NamedTuple
@@ -107,20 +107,23 @@ def planning_scope(view_keys: DataFrame, topology: TopologyFrames) -> PlanningSc
     planned_as = checkpoint(_with_qmgr_stand_ins(describe_viewers(view_keys, topology), facts))
     # Add a stand-in for each kind of cluster queue in the full repositories' view, and stand-in
     # channels for the equivalent queue managers.
+    is_qmgr_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
     shared = topology.queues.where(
-        (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & (F.col(c.CLUSTER) != "") & ~_is_qmgr_alias()
+        (F.col(c.OBSERVER) == DEFAULT_OBSERVER) & (F.col(c.CLUSTER) != "") & ~is_qmgr_alias
     )
     kinds = checkpoint(_queue_kinds(shared))
-    stand_ins = _stand_in_queues(shared, kinds)
+    first_of_kind = shared.join(kinds.groupBy(KIND).agg(F.min(c.QUEUE).alias(c.QUEUE)), c.QUEUE)
+    stand_ins = first_of_kind.withColumn(c.QUEUE, F.col(KIND)).select(*shared.columns)
     topology_with_stand_ins = replace(
         topology,
         queues=checkpoint(topology.queues.unionByName(stand_ins)),
         cluster_channels=checkpoint(_with_stand_in_channels(planned_as, topology)),
     )
     exceptions = checkpoint(_exception_queues(view_keys, topology.queues))
-    requests = _puts_to_kinds(planned_as, topology_with_stand_ins).union(
-        _puts_to_exceptions(exceptions)
-    )
+    # A QLOCAL that is in no cluster needs no channel.
+    is_local = (F.col(c.QTYPE) == QueueType.QLOCAL.value) & (F.col(c.CLUSTER) == "")
+    by_name = exceptions.where(~is_local).select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME)).distinct()
+    requests = _puts_to_kinds(planned_as, topology_with_stand_ins).union(by_name)
     return PlanningScope(
         topology_with_stand_ins,
         checkpoint(planned_as.select(*VIEW_KEY, _PLANNED_AS)),
@@ -194,20 +197,6 @@ def _queue_kinds(shared: DataFrame) -> DataFrame:
     return grouped.select(_stand_in_name(F.col("rows")).alias(KIND), c.QUEUE)
 
 
-def _stand_in_queues(shared: DataFrame, kinds: DataFrame) -> DataFrame:
-    """Return a placeholder queue's definitions per group of cluster queues that route alike.
-
-    `shared` has the cluster queues. Each stand-in copies the first queue of its kind.
-    """
-    first = kinds.groupBy(KIND).agg(F.min(c.QUEUE).alias(c.QUEUE))
-    return (
-        shared.join(first, c.QUEUE)
-        .withColumn(c.QUEUE, F.col(KIND))
-        .drop(KIND)
-        .select(*shared.columns)
-    )
-
-
 def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return the CLUSRCVRs, plus placeholders for each group of queue managers that route alike.
 
@@ -260,15 +249,6 @@ def _puts_to_kinds(planned_as: DataFrame, topology: TopologyFrames) -> DataFrame
     return visible_queues(observers, kinds).select(*VIEW_KEY, NAME)
 
 
-def _puts_to_exceptions(rows: DataFrame) -> DataFrame:
-    """List a put to each given queue, except non-cluster QLOCALs, which need no channel.
-
-    The distinct rows have snapshot_id, `viewer` (the sender) and `name` (the queue).
-    """
-    is_local = (F.col(c.QTYPE) == QueueType.QLOCAL.value) & (F.col(c.CLUSTER) == "")
-    return rows.where(~is_local).select(*VIEW_KEY, F.col(c.QUEUE).alias(NAME)).distinct()
-
-
 def _as_requests(rows: DataFrame) -> DataFrame:
     request = rows.select(
         c.SNAPSHOT_ID,
@@ -280,10 +260,6 @@ def _as_requests(rows: DataFrame) -> DataFrame:
         F.lit(None).cast("string").alias(c.SCOPE),
     )
     return request.select(plan_id().alias(c.PLAN_ID), *REQUEST)
-
-
-def _is_qmgr_alias() -> Column:
-    return (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
 
 
 UNIT: Final = "unit"
@@ -316,18 +292,14 @@ def find_possible_routes(scope: PlanningScope, rules: RuleSet) -> PossibleRoutes
     return PossibleRoutes(scope, checkpoint(_routes_of_plans(planned, scope)))
 
 
-def _is_possible_candidate() -> Column:
-    # CONFIGURED has the rules that eliminate a candidate whatever the channel status.
-    number = F.col(c.ELIMINATED_BY)
-    return number.isNull() | ~number.isin(*CONFIGURED)
-
-
 def _routes_of_plans(planned: Plans, scope: PlanningScope) -> DataFrame:
     """Return each put's possible remote routes, with the xmitq now and after a channel restart."""
     sender = F.col(c.QMGR).alias(_PLANNED_AS)
     unit = F.col(c.OBJECT_NAME).alias(UNIT)
     put_of_plan = planned.plans.select(c.PLAN_ID, sender, unit)
-    rows = planned.candidates.where(_is_possible_candidate() & ~F.col(c.IS_LOCAL))
+    # CONFIGURED has the rules that eliminate a candidate whatever the channel status.
+    rule = F.col(c.ELIMINATED_BY)
+    rows = planned.candidates.where((rule.isNull() | ~rule.isin(*CONFIGURED)) & ~F.col(c.IS_LOCAL))
     possible = checkpoint(
         rows.join(put_of_plan, c.PLAN_ID)
         .select(_PLANNED_AS, UNIT, c.DEST_QMGR, c.CHANNEL)
@@ -369,19 +341,16 @@ def _with_xmitqs(channels: DataFrame, scope: PlanningScope) -> DataFrame:
 
 def _xmitq_batches(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     for batch in batches:
-        rows = [row for facts in batch.to_pylist() for row in _channel_xmitqs(facts)]
+        rows = []
+        for facts in batch.to_pylist():
+            queues = transmission_queues(facts)
+            for channel in facts[_CHANNELS]:
+                xmitqs = {
+                    c.XMITQ: current_xmitq(channel[c.CHANNEL], channel[c.DEST_QMGR], queues),
+                    NEXT_XMITQ: xmitq_after_next_start(channel[c.CHANNEL], queues),
+                }
+                rows.append({_PLANNED_AS: facts[_PLANNED_AS], **channel, **xmitqs})
         yield pa.RecordBatch.from_pylist(rows, schema=_SCHEMA)
-
-
-def _channel_xmitqs(facts: dict[str, Any]) -> Iterator[dict[str, str]]:
-    queues = transmission_queues(facts)
-    for channel in facts[_CHANNELS]:
-        yield {
-            _PLANNED_AS: facts[_PLANNED_AS],
-            **channel,
-            c.XMITQ: current_xmitq(channel[c.CHANNEL], channel[c.DEST_QMGR], queues),
-            NEXT_XMITQ: xmitq_after_next_start(channel[c.CHANNEL], queues),
-        }
 
 
 QUEUES: Final = "queues"
@@ -420,25 +389,17 @@ def _count_queues(possible: PossibleRoutes, key: Sequence[str]) -> DataFrame:
     of_kinds = routes.join(sizes, UNIT).groupBy(_PLANNED_AS, *key).agg(F.sum(QUEUES).alias(QUEUES))
     # Count all queues of each kind, subtract the sender's exceptions from their kinds, and then add
     # each exception on its own routes.
+    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
+    exceptions = possible.scope.exceptions.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
+    corrections = exceptions.agg((-F.count(F.lit(1))).alias(QUEUES))
     parts = (
         planned_as.join(of_kinds, _PLANNED_AS),
-        planned_as.join(_exception_corrections(possible), VIEWER).join(routes, [_PLANNED_AS, UNIT]),
+        planned_as.join(corrections, VIEWER).join(routes, [_PLANNED_AS, UNIT]),
         _exception_routes(routes).withColumn(QUEUES, F.lit(1)),
     )
     rows = reduce(DataFrame.union, (part.select(VIEWER, *key, QUEUES) for part in parts))
     counted = rows.groupBy(VIEWER, *key).agg(F.sum(QUEUES).alias(QUEUES))
     return counted.where(F.col(QUEUES) > 0)
-
-
-def _exception_corrections(possible: PossibleRoutes) -> DataFrame:
-    """Return negative counts that stop a queue being counted both alone and in its group.
-
-    Queues that route alike are counted as a group (`unit`), but a queue manager (`viewer`) may
-    route some of them individually. Add these (viewer, unit, queues) rows to the groups' sizes.
-    """
-    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
-    exceptions = possible.scope.exceptions.join(kinds, c.QUEUE).groupBy(VIEWER, UNIT)
-    return exceptions.agg((-F.count(F.lit(1))).alias(QUEUES))
 
 
 def _exception_routes(routes: DataFrame) -> DataFrame:
@@ -461,23 +422,13 @@ def _with_queue_names(possible: PossibleRoutes, selected: DataFrame) -> DataFram
     exceptions = _exception_routes(possible.routes).join(
         selected.select(VIEWER, *_ROUTE), [VIEWER, *_ROUTE]
     )
-    queues = _expand_kinds(possible, units).unionByName(
-        exceptions.select(VIEWER, *_ROUTE, F.col(UNIT).alias(c.QUEUE))
-    )
+    # A route to a kind stands for each of its queues, except those that the sender plans by name.
+    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
+    of_kinds = units.join(kinds, UNIT).select(VIEWER, *_ROUTE, c.QUEUE)
+    of_kinds = of_kinds.join(possible.scope.exceptions, [VIEWER, c.QUEUE], "left_anti")
+    queues = of_kinds.unionByName(exceptions.select(VIEWER, *_ROUTE, F.col(UNIT).alias(c.QUEUE)))
     names = queues.groupBy(VIEWER, *_ROUTE).agg(_first_names(F.col(c.QUEUE)).alias(NAMES))
     return selected.join(names, [VIEWER, *_ROUTE])
-
-
-def _expand_kinds(possible: PossibleRoutes, units: DataFrame) -> DataFrame:
-    """Expand each route to a group of queues that route alike into one row per queue of the group.
-
-    Queues for which the sender has individually computed routes are left out.
-    """
-    kinds = possible.scope.kinds.withColumnRenamed(KIND, UNIT)
-    rows = units.join(kinds, UNIT).select(VIEWER, *_ROUTE, c.QUEUE)
-    return rows.join(possible.scope.exceptions, [VIEWER, c.QUEUE], "left_anti").select(
-        VIEWER, *_ROUTE, c.QUEUE
-    )
 
 
 def _first_names(name: Column) -> Column:
@@ -495,9 +446,13 @@ def _queue_neighbours(
     Grain: one row per queue, with its `channels` (`NAME to QM`) and `xmitqs`, and the number and
     first names of the others `on_channel` and only `on_xmitq`.
     """
+    kinds = possible.scope.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
+    of_kinds = kinds.join(possible.scope.exceptions, c.QUEUE, "left_anti")
+    exceptions = possible.routes.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
+    members = checkpoint(of_kinds.unionByName(exceptions).distinct())
+
     # `routes` has a row for each queue and route. In `by_route`, QUEUES counts a route's queues, so
     # `ranked` gives each queue the count of its busiest route.
-    members = checkpoint(_queues_by_unit(possible))
     routes = checkpoint(
         members.join(possible.routes, UNIT).select(UNIT, c.QUEUE, *_ROUTE).distinct()
     )
@@ -519,17 +474,6 @@ def _queue_neighbours(
         for column in (f"{ON_CHANNEL}_{NAMES}", f"{ON_XMITQ}_{NAMES}")
     }
     return counted.withColumns(name_lists).join(selected.select(c.QUEUE, QUEUES), c.QUEUE)
-
-
-def _queues_by_unit(possible: PossibleRoutes) -> DataFrame:
-    """Return (unit, queue) rows: the name under which one sender's routes to each queue are stored.
-
-    `unit` is the placeholder for a group of queues that route alike, or else the queue's own name.
-    """
-    kinds = possible.scope.kinds.select(F.col(KIND).alias(UNIT), c.QUEUE)
-    others = kinds.join(possible.scope.exceptions, c.QUEUE, "left_anti")
-    exceptions = possible.routes.where(~is_stand_in(UNIT)).select(UNIT, F.col(UNIT).alias(c.QUEUE))
-    return others.unionByName(exceptions).distinct()
 
 
 def _count_neighbours(selected_routes: DataFrame, routes: DataFrame) -> DataFrame:
@@ -591,8 +535,19 @@ def possible_legs(
     paths = _paths_with_standbys(network, rule_set)
     paths.explore(starts)
     hops = {put: flow_hop.hop for put, flow_hop in paths.flow_hops.items()}
-    queues = _read_xmitq_configs({put.qmgr for put in hops}, network)
-    return {start: _legs_from(start, hops, queues) for start in starts}
+
+    rows = sorted({(network.snapshot_id, put.qmgr) for put in hops})
+    view_keys = frame_from_rows(
+        network.snapshot.spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string"
+    )
+    facts = sender_attributes(view_keys, network.topology).collect()
+    queues = {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in facts}
+
+    def legs_from(start: Put) -> frozenset[Transport]:
+        reached, _ = walk_hops(start, lambda put: hops[put].onward, MAX_HOPS)
+        return frozenset(leg for put in reached for leg in _hop_legs(hops[put], queues[put.qmgr]))
+
+    return {start: legs_from(start) for start in starts}
 
 
 def _paths_with_standbys(network: Network, rule_set: RuleSet) -> Paths:
@@ -609,26 +564,6 @@ def _paths_with_standbys(network: Network, rule_set: RuleSet) -> Paths:
         }
 
     return Paths(network, usual_paths.rule_set, with_standbys)
-
-
-def _legs_from(
-    start: Put, hops: Mapping[Put, Hop], queues: Mapping[str, TransmissionQueues]
-) -> frozenset[Transport]:
-    """Return the channels and transmission queues that the put `start` can use, on all its hops.
-
-    `hops` has the hop of every put that it can lead to, and `queues` has each queue manager's
-    transmission queue settings.
-    """
-    reached, _ = walk_hops(start, lambda put: hops[put].onward, MAX_HOPS)
-    return frozenset(leg for put in reached for leg in _hop_legs(hops[put], queues[put.qmgr]))
-
-
-def _read_xmitq_configs(qmgrs: Iterable[str], network: Network) -> dict[str, TransmissionQueues]:
-    rows = [(network.snapshot_id, qmgr) for qmgr in sorted(qmgrs)]
-    spark = network.snapshot.spark
-    view_keys = frame_from_rows(spark, rows, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    facts = sender_attributes(view_keys, network.topology).collect()
-    return {row[VIEWER]: transmission_queues(row.asDict(recursive=True)) for row in facts}
 
 
 def _routes_with_standbys(plan: PutPlan) -> list[Row]:
@@ -730,7 +665,8 @@ def read_separation(
 def analyse_separation(
     topology: TopologyFrames, snapshot_id: str, question: SeparationQuestion, rules: RuleSet
 ) -> Separation:
-    view_keys = checkpoint(_selected_qmgrs(topology, question.qmgr))
+    qmgrs = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
+    view_keys = checkpoint(qmgrs.where(F.col(VIEWER) == question.qmgr) if question.qmgr else qmgrs)
     possible = find_possible_routes(planning_scope(view_keys, topology), rules)
     by_route = checkpoint(count_queues_by_route(possible))
     limit = min(question.limit, MAX_LIMIT)
@@ -743,11 +679,6 @@ def analyse_separation(
         key=lambda row: (-row[QUEUES], -row[BESIDE], row[c.QMGR], *(row[name] for name in _ROUTE))
     )
     return Separation(snapshot_id, question.qmgr, total, lines, queues)
-
-
-def _selected_qmgrs(topology: TopologyFrames, qmgr: str) -> DataFrame:
-    defined = defined_qmgrs(topology).withColumnRenamed(c.QMGR, VIEWER)
-    return defined.where(F.col(VIEWER) == qmgr) if qmgr else defined
 
 
 def _collect_neighbours(

@@ -23,7 +23,7 @@ a local put even if older messages are on the queue.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from statistics import NormalDist
 from typing import Any, Final, NamedTuple
 
@@ -366,7 +366,10 @@ class SharingResult:
             "runs": group.runs,
             "seed": group.seed,
             "confidence": group.confidence,
-            "queue_managers": [_member_json(member) for member in self.members],
+            "queue_managers": [
+                asdict(member) | {"how": _shares_by_cause_json(member.how)}
+                for member in self.members
+            ],
             "how": _shares_by_cause_json(self.how),
             "transitions": self.transitions.to_json(),
             "notifications": self.notifications.to_json(),
@@ -459,17 +462,6 @@ def student_quantile(probability: float, freedom: int) -> float:
         / 92160,
     )
     return float(sum(term / freedom**power for power, term in enumerate(terms)))
-
-
-def _member_json(member: MemberResult) -> dict[str, Any]:
-    return {
-        "qmgr": member.qmgr,
-        "getters": member.getters,
-        "share": member.share.to_json(),
-        "how": _shares_by_cause_json(member.how),
-        "notifications": member.notifications.to_json(),
-        "empty_answers": member.empty_answers.to_json(),
-    }
 
 
 def _shares_by_cause_json(how: Sequence[Estimate]) -> dict[str, dict[str, float]]:

@@ -57,7 +57,7 @@ from clwl_spark.snapshots.views import (
 )
 from clwl_spark.spark.frames import collect_dicts, greatest_by
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import CLUSTER_CHANNELS, SUBSCRIPTIONS, TOPIC_CONFLICTS, TOPIC_COSTS, TOPICS
+from clwl_spark.tables import CLUSTER_CHANNELS, TOPIC_CONFLICTS, TOPIC_COSTS, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.topics import (
     ATTRIBUTE,
@@ -111,7 +111,15 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
 
     Grain: one row per definition and conflicting attribute.
     """
-    pairs = F.explode(F.map_from_arrays(*_compared_attributes()))
+    values = {
+        "TOPICSTR": F.col(c.TOPICSTR),
+        "CLROUTE": F.col(c.CLROUTE),
+        "PUB": _enabled_text(c.PUB_ENABLED),
+        "SUB": _enabled_text(c.SUB_ENABLED),
+        "PROXYSUB": F.col(c.PROXYSUB),
+        **{name: F.col(column) for name, column in SCOPES.items()},
+    }
+    pairs = F.explode(F.map_from_arrays(F.array(*map(F.lit, values)), F.array(*values.values())))
     by_attribute = definitions.select("*", pairs.alias(ATTRIBUTE, VALUE))
     of_topic = Window.partitionBy(c.SNAPSHOT_ID, c.CLUSTER, c.TOPIC, ATTRIBUTE)
     first = F.min_by(VALUE, F.struct(c.ALTERED, c.QMGR)).over(of_topic)
@@ -123,19 +131,6 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
     agrees = F.col(VALUE) == F.col("first")
     code = F.when(agrees, ConflictCode.EARLIER.value).otherwise(ConflictCode.NEWER.value)
     return differing.withColumn(CODE, code).select(*TOPIC_CONFLICTS.names)
-
-
-def _compared_attributes() -> tuple[Column, Column]:
-    """Return arrays of the names and values on which a cluster topic's definitions must agree."""
-    values = {
-        "TOPICSTR": F.col(c.TOPICSTR),
-        "CLROUTE": F.col(c.CLROUTE),
-        "PUB": _enabled_text(c.PUB_ENABLED),
-        "SUB": _enabled_text(c.SUB_ENABLED),
-        "PROXYSUB": F.col(c.PROXYSUB),
-        **{name: F.col(column) for name, column in SCOPES.items()},
-    }
-    return F.array(*map(F.lit, values)), F.array(*values.values())
 
 
 def _enabled_text(flag: str) -> Column:
@@ -405,6 +400,14 @@ def topic_scopes(
     ]
     host_counts = hosts.groupBy(*_TOPIC_KEY).agg(F.count(F.lit(1)).alias(_HOSTS))
 
+    # A local string saves a proxy on every other member with DIRECT, and on every host but its own
+    # queue manager with TOPICHOST. PROXYSUB(FORCE) subscribes to the whole topic, so it saves none.
+    stays = F.when(F.col(FORCED), 0).otherwise(F.col(STAYS))
+    at_host = F.when(F.col(FORCED), 0).otherwise(F.col(_AT_HOST))
+    saved = {
+        "saved_direct": stays * (F.col(MEMBERS) - 1),
+        "saved_topichost": stays * F.col(_HOSTS) - at_host,
+    }
     rows = (
         definitions.groupBy(*_TOPIC_KEY)
         .agg(*scopes)
@@ -414,27 +417,12 @@ def topic_scopes(
         .join(_count_local_strings(strings, hosts), list(_TOPIC_KEY), "left")
         .join(_proxy_counts(topics, members, subscriptions), list(_TOPIC_KEY), "left")
         .fillna(0)
-        .withColumns(_saved_proxies())
+        .withColumns(saved)
         .orderBy(c.CLUSTER, c.TOPIC)
     )
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE, "asked", STAYS)
     more = ("saved_direct", "saved_topichost", "held")
     return collect_dicts(rows.select(*names, *more))
-
-
-def _saved_proxies() -> dict[str, Column]:
-    """Return the proxy subscriptions that a topic's local strings save, with each kind of routing.
-
-    A local string saves one on every other member with DIRECT, and on every host but its own queue
-    manager with TOPICHOST. PROXYSUB(FORCE) subscribes to the whole topic, so nothing is saved.
-    """
-    # STAYS counts the topic's local strings, and _AT_HOST those of them that are on a host.
-    stays = F.col(STAYS)
-    forced = F.col(FORCED)
-    return {
-        "saved_direct": F.when(forced, 0).otherwise(stays * (F.col(MEMBERS) - 1)),
-        "saved_topichost": F.when(forced, 0).otherwise(stays * F.col(_HOSTS) - F.col(_AT_HOST)),
-    }
 
 
 def _count_local_strings(strings: DataFrame, hosts: DataFrame) -> DataFrame:
@@ -523,57 +511,6 @@ def analyse_topics(lake: Lake, question: TopicQuestion) -> TopicDesign:
 
     Raises UsageError if the topic string is invalid or has no topic, or a size is out of range.
     """
-    _check_question(question)
-    snapshot_id = select_snapshot(lake, question.snapshot_id)
-    topology = read_topology(lake, [snapshot_id])
-    frames = _read_inputs(lake, snapshot_id, topology)
-    if question.qmgr:
-        qmgrs = defined_qmgr_names(topology)
-        check_qmgr(question.qmgr, qmgrs, snapshot_id)
-    definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))
-    selected = frozenset[_TopicName]()  # Empty means all topics.
-    if question.topic_string:
-        selected = _nearest_topics(definitions, question.topic_string, snapshot_id)
-
-    channels = frames[CLUSTER_CHANNELS.name]
-    subscriptions = frames[SUBSCRIPTIONS.name]
-    # A topic's cost depends on the topics below it, so filter only after calculating all.
-    costs = checkpoint(_only_topics(topic_costs(definitions, channels, subscriptions), selected))
-    topics = total_topic_costs(costs)
-    conflicts = _only_topics(find_topic_conflicts(definitions), selected)
-    return TopicDesign(
-        snapshot_id=snapshot_id,
-        topics=topics,
-        conflicts=collect_dicts(conflicts.orderBy(*TOPIC_CONFLICTS.keys)),
-        costs=_collect_costs(costs, question.qmgr),
-        sizes=[topic.grown_to(size) for topic in topics for size in question.sizes],
-        scopes=_only_topic_rows(topic_scopes(definitions, channels, subscriptions), selected),
-    )
-
-
-def _collect_costs(costs: DataFrame, qmgr: str) -> list[Row]:
-    if qmgr:
-        costs = costs.where(F.col(c.QMGR) == qmgr)
-    return collect_dicts(costs.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR))
-
-
-def _only_topic_rows(rows: Sequence[Row], selected: frozenset[_TopicName]) -> list[Row]:
-    return [row for row in rows if not selected or _topic_name(row) in selected]
-
-
-def save_topic_tables(lake: Lake, snapshot_id: str) -> None:
-    """Recompute a snapshot's rows of the Delta tables `topic_costs` and `topic_conflicts`."""
-    frames = _read_inputs(lake, snapshot_id, read_topology(lake, [snapshot_id]))
-    definitions = checkpoint(cluster_topic_definitions(frames[TOPICS.name]))
-    costs = topic_costs(definitions, frames[CLUSTER_CHANNELS.name], frames[SUBSCRIPTIONS.name])
-    lake.create([TOPIC_COSTS, TOPIC_CONFLICTS])
-    lake.replace(TOPIC_COSTS.name, costs, c.SNAPSHOT_ID, [snapshot_id])
-    lake.replace(
-        TOPIC_CONFLICTS.name, find_topic_conflicts(definitions), c.SNAPSHOT_ID, [snapshot_id]
-    )
-
-
-def _check_question(question: TopicQuestion) -> None:
     if question.topic_string:
         check_topic_string(question.topic_string)
     for size in question.sizes:
@@ -583,23 +520,61 @@ def _check_question(question: TopicQuestion) -> None:
                 f"{_MAX_CLUSTER_SIZE}"
             )
 
+    snapshot_id = select_snapshot(lake, question.snapshot_id)
+    topology = read_topology(lake, [snapshot_id])
+    if question.qmgr:
+        check_qmgr(question.qmgr, defined_qmgr_names(topology), snapshot_id)
 
-def _read_inputs(lake: Lake, snapshot_id: str, topology: TopologyFrames) -> dict[str, DataFrame]:
-    """Read a snapshot's topics, cluster channels and subscriptions, by table name.
+    definitions, channels, subscriptions = _read_inputs(lake, snapshot_id, topology)
+    selected = frozenset[_TopicName]()  # Empty means all topics.
+    if question.topic_string:
+        selected = _nearest_topics(definitions, question.topic_string, snapshot_id)
 
-    A user subscription gets its effective SUBSCOPE, which it can inherit from the topics above it.
+    # A topic's cost depends on the topics below it, so filter only after calculating all.
+    costs = checkpoint(_only_topics(topic_costs(definitions, channels, subscriptions), selected))
+    topics = total_topic_costs(costs)
+    conflicts = _only_topics(find_topic_conflicts(definitions), selected)
+    listed = costs.where(F.col(c.QMGR) == question.qmgr) if question.qmgr else costs
+    scopes = topic_scopes(definitions, channels, subscriptions)
+    return TopicDesign(
+        snapshot_id=snapshot_id,
+        topics=topics,
+        conflicts=collect_dicts(conflicts.orderBy(*TOPIC_CONFLICTS.keys)),
+        costs=collect_dicts(listed.orderBy(c.CLUSTER, c.TOPIC, F.desc(DIRECT_PROXIES), c.QMGR)),
+        sizes=[topic.grown_to(size) for topic in topics for size in question.sizes],
+        scopes=[row for row in scopes if not selected or _topic_name(row) in selected],
+    )
+
+
+def save_topic_tables(lake: Lake, snapshot_id: str) -> None:
+    """Recompute a snapshot's rows of the Delta tables `topic_costs` and `topic_conflicts`."""
+    topology = read_topology(lake, [snapshot_id])
+    definitions, channels, subscriptions = _read_inputs(lake, snapshot_id, topology)
+    costs = topic_costs(definitions, channels, subscriptions)
+    lake.create([TOPIC_COSTS, TOPIC_CONFLICTS])
+    lake.replace(TOPIC_COSTS.name, costs, c.SNAPSHOT_ID, [snapshot_id])
+    lake.replace(
+        TOPIC_CONFLICTS.name, find_topic_conflicts(definitions), c.SNAPSHOT_ID, [snapshot_id]
+    )
+
+
+def _read_inputs(
+    lake: Lake, snapshot_id: str, topology: TopologyFrames
+) -> tuple[DataFrame, DataFrame, DataFrame]:
+    """Read a snapshot's definitions of cluster topics, its cluster channels and its subscriptions.
 
     Source: SEMANTICS P39.
     """
-    names = (TOPICS.name, CLUSTER_CHANNELS.name)
-    frames = {name: lake.read_or_empty(name, c.SNAPSHOT_ID, [snapshot_id]) for name in names}
+    topics = lake.read_or_empty(TOPICS.name, c.SNAPSHOT_ID, [snapshot_id])
+    channels = lake.read_or_empty(CLUSTER_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
+
     is_user = F.col(c.SUBTYPE) == SubType.USER.value
-    subscriptions = topology.subscriptions.withColumn(PATTERN, F.col(c.TOPICSTR))
+    patterns = topology.subscriptions.withColumn(PATTERN, F.col(c.TOPICSTR))
     # `with_scopes` adds REACH, the subscription's effective SUBSCOPE given the topics above it.
-    scoped = with_scopes(subscriptions.where(is_user), topology, checkpoint)
+    scoped = with_scopes(patterns.where(is_user), topology, checkpoint)
     users = scoped.withColumn(c.SUB_SCOPE, F.col(REACH)).select(*topology.subscriptions.columns)
-    frames[SUBSCRIPTIONS.name] = users.unionByName(topology.subscriptions.where(~is_user))
-    return frames
+    subscriptions = users.unionByName(topology.subscriptions.where(~is_user))
+    return checkpoint(cluster_topic_definitions(topics)), channels, subscriptions
 
 
 def _nearest_topics(definitions: DataFrame, string: str, snapshot_id: str) -> frozenset[_TopicName]:

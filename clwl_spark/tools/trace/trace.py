@@ -4,7 +4,7 @@ Source: CONTRACT, `clwl trace`; Hughson's deck, "Routing Into and Out of cluster
 Overlapping Clusters".
 """
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from math import isfinite
@@ -34,7 +34,7 @@ from clwl_spark.routing.paths.subscriptions import Subscription
 from clwl_spark.routing.paths.verdicts import Assessment, assess
 from clwl_spark.routing.paths.visits import SHARE_DECIMALS, ExpectedVisits, walk_hops
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, json_list, optional_json
+from clwl_spark.rows import Row, json_list, optional_json, sum_by
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.caveats import caveats_for
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -77,7 +77,11 @@ def examine_hops(
     causes = _failure_causes(hops, puts)
     notes, warnings = collect_caveats(puts)
     for subscription in subscriptions:
-        warnings += _subscription_warnings(snapshot, subscription)
+        caveats = snapshot.caveats.get(subscription.qmgr, ())
+        key = (subscription.qmgr, "SUB", subscription.sub_name)
+        warnings += [
+            text.removesuffix(".") for text in caveats_for(caveats, [key], ObjectType.TOPIC)
+        ]
     queues = (
         (end.qmgr, end.object_name, share) for end, share in ends.items() if end.end == End.QUEUE
     )
@@ -103,20 +107,21 @@ def _failure_causes(
     return causes
 
 
-def _subscription_warnings(snapshot: Snapshot, subscription: Subscription) -> list[str]:
-    caveats = snapshot.caveats.get(subscription.qmgr, ())
-    key = (subscription.qmgr, "SUB", subscription.sub_name)
-    return [text.removesuffix(".") for text in caveats_for(caveats, [key], ObjectType.TOPIC)]
-
-
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
     """Convert each hop of a traced put to a `PlannedPut`, the input of the failure checks.
 
     Each has the hop's routes, and the channels by which messages reach it.
     """
     puts = [PlannedPut(snapshot, hop.plan, hop.candidates, hop.routes) for hop in hops]
-    channels = _inbound_channels(hops, puts)
-    unaddressed = _unaddressed_puts(hops)
+    channels: dict[Put, list[str]] = defaultdict(list)
+    # Nobody names the queue manager of the application's own put, or a host that balancing chose.
+    unaddressed = {hops[0].place}
+    for hop, put in zip(hops, puts, strict=True):
+        for to, _ in hop.onward:
+            channels[to] += [x[c.CHANNEL] for x in hop.routes if x[c.DEST_QMGR] == to.qmgr]
+            channels[to] += channels_serving_put(put)
+            if hop.plan[c.KIND] == PlanKind.QUEUE:
+                unaddressed.add(to)
     return [
         replace(
             put,
@@ -126,31 +131,6 @@ def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:
         )
         for hop, put in zip(hops, puts, strict=True)
     ]
-
-
-def _inbound_channels(hops: Sequence[Hop], puts: Sequence[PlannedPut]) -> dict[Put, list[str]]:
-    """Return the channels by which messages reach each put. `puts` has one for each hop."""
-    channels: dict[Put, list[str]] = defaultdict(list)
-    for hop, put in zip(hops, puts, strict=True):
-        for to, _ in hop.onward:
-            channels[to] += [
-                route[c.CHANNEL] for route in hop.routes if route[c.DEST_QMGR] == to.qmgr
-            ]
-            channels[to] += channels_serving_put(put)
-    return channels
-
-
-def _unaddressed_puts(hops: Sequence[Hop]) -> set[Put]:
-    """Return the puts for which nobody asked for their queue manager by name.
-
-    These are the application's own put, and the puts on a host that workload balancing chose for a
-    cluster queue.
-    """
-    puts = {hops[0].place}
-    for hop in hops:
-        if hop.plan[c.KIND] == PlanKind.QUEUE:
-            puts.update(to for to, _ in hop.onward)
-    return puts
 
 
 @dataclass(frozen=True, slots=True)
@@ -244,10 +224,11 @@ class Trace:
         }
 
     def _final_queues_json(self) -> list[Row]:
-        shares = Counter[tuple[str, str]]()
-        for ending, share in self.ends.items():
-            if ending.end in (End.QUEUE, End.TOPIC):
-                shares[ending.qmgr, ending.object_name] += share  # type: ignore[assignment]
+        shares = sum_by(
+            ((ending.qmgr, ending.object_name), share)
+            for ending, share in self.ends.items()
+            if ending.end in (End.QUEUE, End.TOPIC)
+        )
         queues = sorted(shares, key=lambda queue: (-shares[queue], queue))
         return [
             {"qmgr": qmgr, "queue": queue, "share": shares[qmgr, queue]} for qmgr, queue in queues

@@ -148,17 +148,15 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
     distinct = {(put.qmgr, put.put_time) for put in puts}
     wanted = frame_from_rows(lake.spark, distinct, f"{c.QMGR} string, {_TIME} bigint")
     values_by_put = _values_by_put(wanted, lake.read_times(MESSAGES.name, period))
-    repeated = _values_of_repeats(lake, wanted)
+    # A repeat is matched with its message by message ID instead of put_seq.
+    repeats = _values_by_put(wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)))
+    repeated = {put._replace(put_seq=None): x[0] for put, x in repeats.items() if put.message_id}
 
     kept = []
     for put, own_text in zip(puts, in_turn(puts, values_by_put), strict=True):
         repeat_text = repeated.get(put._replace(put_seq=None), "")
-        kept.append(
-            {
-                name: (_parse(repeat_text) | _parse(own_text or "")).get(name.lower())
-                for name in names
-            }
-        )
+        values = _parse(repeat_text) | _parse(own_text or "")
+        kept.append({name: values.get(name.lower()) for name in names})
     return kept
 
 
@@ -170,18 +168,6 @@ def in_turn(puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]) -> It
     """
     turns = {put: cycle(texts) for put, texts in texts_by_put.items()}
     return (next(turns[put]) if put in turns else None for put in puts)
-
-
-def _values_of_repeats(lake: Lake, wanted: DataFrame) -> dict[PutKey, str]:
-    """Return the kept values of the repeats as JSON text, by put key with `put_seq` set to None.
-
-    `wanted` has the queue managers and put times to read. A repeat is matched with its message by
-    message ID instead of put_seq, so one without an ID is left out.
-    """
-    repeats = _values_by_put(wanted, _sole_repeats(lake.read_or_empty(REPEATED_PUTS.name)))
-    return {
-        put._replace(put_seq=None): texts[0] for put, texts in repeats.items() if put.message_id
-    }
 
 
 def _values_by_put(wanted: DataFrame, rows: DataFrame) -> dict[PutKey, list[str]]:

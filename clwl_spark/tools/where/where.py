@@ -32,6 +32,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.counts.later_plans import replan_hops
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import (
     DAILY_HOPS,
@@ -277,7 +278,6 @@ class MessageHop:
         causes: why its put failed.
         notes: remarks about the objects on its route.
         warnings: reasons why MQ may have treated it differently.
-        hosts: the queue managers of all its candidates.
         wait: what the lake's own account says about its wait here.
         statuses: those of its channel in the snapshot of this hop; empty = none was captured.
         candidates: every destination that it had, each with the rule that removed it, if any.
@@ -295,7 +295,6 @@ class MessageHop:
     causes: Sequence[Finding] = ()
     notes: Sequence[str] = ()
     warnings: Sequence[str] = ()
-    hosts: Collection[str] = ()
     wait: str = ""
     statuses: Sequence[str] = ()
     candidates: Sequence[Row] = ()
@@ -352,7 +351,9 @@ def _state_text(hop: MessageHop) -> str:
         return _failure_text(hop)
     if hop.state == MessageState.NOT_PUT_YET:
         return "it had not been put yet"
-    return f"it was sent to {row[c.DEST_QMGR]}, {_remote_target_text(hop)}"
+    topic = hop.topic_string
+    target = row[c.DEST_OBJECT] if topic is None else f"its subscribers to {topic}"
+    return f"it was sent to {row[c.DEST_QMGR]}, for {target}"
 
 
 def _failure_text(hop: MessageHop) -> str:
@@ -362,12 +363,6 @@ def _failure_text(hop: MessageHop) -> str:
     text = f"its put on {row[c.QMGR]} failed with {reason_text(row[c.REASON])}"
     consequence = hop.causes[0].consequence if hop.causes else ""
     return f"{text}; {consequence}" if consequence else text
-
-
-def _remote_target_text(hop: MessageHop) -> str:
-    if hop.topic_string is not None:
-        return f"for its subscribers to {hop.topic_string}"
-    return f"for {hop.row[c.DEST_OBJECT]}"
 
 
 def _local_target_text(hop: MessageHop) -> str:
@@ -411,20 +406,20 @@ def _describe_move(move: MessageMove, row: Mapping[str, Any]) -> str:
 
 
 def _explain_state(hop: MessageHop) -> str:
-    text = _STATE_EXPLANATIONS.get(hop.state)
-    if text is not None:
-        moved = hop.moved if hop.state == MessageState.ARRIVED else None
-        return text if moved is None else f"{_describe_move(moved, hop.row)}; {text}"
+    if hop.state in _STATE_EXPLANATIONS:
+        return _STATE_EXPLANATIONS[hop.state]
     if hop.state == MessageState.FAILED:
         causes = f": {hop.causes[0].summary}" if hop.causes else ""
         return f"the put failed with {reason_text(hop.row[c.REASON])}{causes}"
+
     before = "" if hop.moved is None else f"{_describe_move(hop.moved, hop.row)}; "
+    if hop.state == MessageState.ARRIVED:
+        return f"{before}its route ends here"
     # The state is WAITS or SENT. The lake's stored wait explains it, or else the channel's backlog.
     return before + (hop.wait or _explain_backlog(hop))
 
 
 _STATE_EXPLANATIONS = {
-    MessageState.ARRIVED: "its route ends here",
     MessageState.ON_XMITQ: "it is unknown whether that queue's channel has sent it",
     MessageState.NOT_YET: "it has not arrived here yet; this is its predicted route from here",
     MessageState.REJECTED: "it could not be routed here, so the rest of its route is unknown",
@@ -478,21 +473,6 @@ def _explain_by_time(hop: MessageHop, put_from: int) -> str:
 
 
 _KEY: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
-
-
-def _with_unreached_hops(
-    lake: Lake, legs: Sequence[Row], *, is_corrected: bool
-) -> dict[int, list[Row]]:
-    """Group a message's legs by hop number, and add the hops that it has not reached.
-
-    Those come from the table `hops`, and show where its route leads. They are left out if any of
-    its routes was chosen later than its put, or if MQ's records changed its path (`is_corrected`).
-    """
-    rows = list(legs)
-    has_left_stored_path = is_corrected or any(leg[REACHED_AT] for leg in legs)
-    if not has_left_stored_path:
-        rows += _merge_stored_hops(lake, legs)
-    return group_by(sorted(rows, key=itemgetter(HOP)), itemgetter(HOP))
 
 
 def _merge_stored_hops(lake: Lake, legs: Sequence[Row]) -> list[Row]:
@@ -599,12 +579,8 @@ def locate_messages(lake: Lake, wanted: MessageQuery, rule_set: RuleSet | None =
             f"no message {wanted} in {lake.root}, among either the loaded, routed or rejected "
             "messages. Check the identifier, or load and route the message first"
         )
-    documents.sort(key=_put_order)
+    documents.sort(key=lambda document: (document[c.QMGR] or "", document[c.PUT_SEQ] or 0))
     return [document | {"more_matches": not_listed} for document in documents]
-
-
-def _put_order(document: Row) -> tuple[str, int]:
-    return document[c.QMGR] or "", document[c.PUT_SEQ] or 0
 
 
 def _locate(lake: Lake, query: MessageQuery, rule_set: RuleSet) -> list[Row]:
@@ -660,15 +636,20 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
     query = locator.query
     # PREDICTED_PATH_ID is set only if MQ's records changed the message's path.
     is_corrected = _value_of(lake, HELD_MESSAGES, PREDICTED_PATH_ID, legs[0]) is not None
-    by_hop = _with_unreached_hops(lake, _as_of(legs, query.at), is_corrected=is_corrected)
+    rows = _as_of(legs, query.at)
+    # The hops that it has not reached show where its route leads, unless it has left that path.
+    if not (is_corrected or any(leg[REACHED_AT] for leg in rows)):
+        rows += _merge_stored_hops(lake, rows)
+    by_hop = group_by(sorted(rows, key=itemgetter(HOP)), itemgetter(HOP))
     put = by_hop[1][0]
     hops = _follow_hops(locator, by_hop)
     record = _value_of(lake, MESSAGES, c.RECORDED_ROUTE, put)
     recorded = [hop._asdict() for hop in parse_record(record or "")]
+    states = among(_STATES_BY_URGENCY, {hop.state for hop in hops})
     return {
         **_put_fields(lake, put),
         "at": format_micros(query.at),
-        "state": _overall_state(hops).value,
+        "state": next(iter(states), MessageState.NOT_PUT_YET).value,
         "summary": summarize_hops(hops),
         EVIDENCE: _value_of(lake, RECORDED_RESULTS, EVIDENCE, put) or Evidence.PREDICTED.value,
         c.RECORDED_ROUTE: recorded,
@@ -706,7 +687,8 @@ def _differs_from_record(hops: Sequence[MessageHop], recorded: Sequence[Row]) ->
     taken = {
         (hop.row[c.QMGR], hop.moved.qmgr if hop.moved else hop.row[c.DEST_QMGR]) for hop in hops
     }
-    not_taken = {(hop.row[c.QMGR], host) for hop in hops for host in hop.hosts} - taken
+    possible = {(hop.row[c.QMGR], row[c.DEST_QMGR]) for hop in hops for row in hop.candidates}
+    not_taken = possible - taken
     return any((record[c.QMGR], record[c.DEST_QMGR]) in not_taken for record in recorded)
 
 
@@ -734,13 +716,15 @@ def _hop_document(hop: MessageHop) -> Row:
     route = pick(hop.row, names)
     if hop.number > 1 and AT_SEQ in hop.row:  # A later hop has its own number where it is put.
         route[c.PUT_SEQ] = hop.row[AT_SEQ]
+    move = hop.moved
     return {
         HOP: hop.number,
         **route,
         c.ROUTE_SOURCE: hop.row.get(c.ROUTE_SOURCE) or RouteSource.SIMULATED.value,
         "chosen_from": list(map(dict, hop.routes)),
         "candidates": list(hop.candidates),
-        **_move_fields(hop.moved),
+        MOVED_AT: format_micros(move.at) if move else None,
+        "moved_from": {c.DEST_QMGR: move.qmgr, c.CHANNEL: move.channel} if move else None,
         "way": _describe_route(hop),
         "state": hop.state.value,
         "why": _explain_state(hop),
@@ -748,19 +732,6 @@ def _hop_document(hop: MessageHop) -> Row:
         "notes": list(hop.notes),
         "warnings": list(hop.warnings),
     }
-
-
-def _move_fields(move: MessageMove | None) -> Row:
-    if move is None:
-        return {MOVED_AT: None, "moved_from": None}
-    return {
-        MOVED_AT: format_micros(move.at),
-        "moved_from": {c.DEST_QMGR: move.qmgr, c.CHANNEL: move.channel},
-    }
-
-
-def _last_move(row: Mapping[str, Any]) -> MessageMove | None:
-    return None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
 
 
 _STATES_BY_URGENCY: Final = (
@@ -771,13 +742,6 @@ _STATES_BY_URGENCY: Final = (
     MessageState.ARRIVED,
     MessageState.SENT,
 )
-
-
-def _overall_state(hops: Sequence[MessageHop]) -> MessageState:
-    states = {hop.state for hop in hops}
-    return next(
-        (state for state in _STATES_BY_URGENCY if state in states), MessageState.NOT_PUT_YET
-    )
 
 
 @dataclass(slots=True)
@@ -801,13 +765,21 @@ class _HopLocator:
         `number` counts the hops from 1, `row` is the hop's leg, and `before` has the previous hop's
         results.
         """
-        plans, candidates = self._stored_plan(row) if number == 1 else self._later_plan(row)
+        if number == 1:
+            plans = self.lake.rows(ROUTE_PLANS.name, c.PLAN_ID, [row[c.PLAN_ID]])
+            candidates = self.lake.rows(ROUTE_CANDIDATES.name, c.PLAN_ID, [row[c.PLAN_ID]])
+        else:
+            (again,) = replan_hops(self.lake, [row], self.rules)
+            plans, candidates = ([again.plan], list(again.candidates)) if again else ([], [])
+
         routes = _surviving_routes(candidates, row)
-        hop = MessageHop(number, row, MessageState.ARRIVED, routes, _last_move(row))
+        move = (
+            None if row[MOVED_AT] is None else MessageMove(row[MOVED_AT], row[PUT_TO], row[PUT_BY])
+        )
+        hop = MessageHop(number, row, MessageState.ARRIVED, routes, move)
         if plans:
-            plan = plans[0]
-            hop = replace(hop, candidates=self._verdicts(plan, candidates))
-            hop = self._with_diagnosis(hop, plan, candidates)
+            hop = replace(hop, candidates=self._verdicts(plans[0], candidates))
+            hop = self._with_diagnosis(hop, plans[0], candidates)
         if number > 1 and not _is_reached_from(row, before, _DEPARTED):
             return replace(hop, state=MessageState.NOT_YET)
         if row[PUT_AT] is not None and row[PUT_AT] > self.query.at:
@@ -848,27 +820,14 @@ class _HopLocator:
             else replace(hop, state=MessageState.ON_XMITQ)
         )
 
-    def _stored_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        plans = self.lake.rows(ROUTE_PLANS.name, c.PLAN_ID, [row[c.PLAN_ID]])
-        candidates = self.lake.rows(ROUTE_CANDIDATES.name, c.PLAN_ID, [row[c.PLAN_ID]])
-        return plans, candidates
-
-    def _later_plan(self, row: Row) -> tuple[list[Row], list[Row]]:
-        (replanned,) = replan_hops(self.lake, [row], self.rules)
-        return ([replanned.plan], list(replanned.candidates)) if replanned else ([], [])
-
     def _with_diagnosis(self, hop: MessageHop, plan: Row, candidates: list[Row]) -> MessageHop:
         row = hop.row
-        hop = replace(
-            hop,
-            topic=topic_string(plan),
-            hosts={candidate[c.DEST_QMGR] for candidate in candidates},
-        )
         snapshot = self.snapshots.setdefault(
             plan[c.SNAPSHOT_ID], Snapshot.of(self.lake, plan[c.SNAPSHOT_ID])
         )
         statuses = snapshot.grouped(CHANNEL_STATUS, row[c.QMGR], c.CHANNEL).get(row[c.CHANNEL], [])
-        hop = replace(hop, statuses=[status[c.STATUS] for status in statuses if status[c.STATUS]])
+        known = [status[c.STATUS] for status in statuses if status[c.STATUS]]
+        hop = replace(hop, topic=topic_string(plan), statuses=known)
         # The snapshot may have been dropped since: its missing rows would suggest false causes.
         if not (snapshot.qmgr(row[c.QMGR]) or snapshot.clusters(row[c.QMGR])):
             return hop
@@ -884,13 +843,16 @@ class _HopLocator:
         row = hop.row
         has_route = row[c.CHANNEL] or row[c.IS_LOCAL]
         before = [earlier for earlier, to in self.sent if to == row[c.QMGR]]
+        channels = [route[c.CHANNEL] for put in before for route in put.routes]
+        for put in before:
+            channels += channels_serving_put(put)
         return PlannedPut(
             snapshot,
             plan,
             candidates,
             routes=[dict(row)] if has_route else [],
             has_arrived=hop.number > 1 or plan[c.VIA] == Via.CLUSTER,
-            channels=_channels_used_by(before),
+            channels=channels,
             # The previous hop named this queue manager, unless it chose it as a queue's host.
             is_addressed=bool(before) and before[-1].plan[c.KIND] != PlanKind.QUEUE,
         )
@@ -943,13 +905,6 @@ class _HopLocator:
         totals = ranked.agg(F.min(F.when(is_message, F.col(RANK))), F.count("*"))
         rank, total = totals.collect()[0]
         return int(rank), int(total)
-
-
-def _channels_used_by(puts: Sequence[PlannedPut]) -> list[str]:
-    channels = [route[c.CHANNEL] for put in puts for route in put.routes]
-    for put in puts:
-        channels += channels_serving_put(put)
-    return channels
 
 
 def _surviving_routes(candidates: Sequence[Row], row: Row) -> list[Row]:

@@ -10,8 +10,8 @@ status shows it.
 Source: SEMANTICS 7, P16, P34; IBM's page on transmission queues.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
@@ -218,14 +218,9 @@ def _deleted_xmitqs(
     undefined = used - {row[c.QUEUE] for row in defined.collect()}
     # Having no queues usually means that the definitions were not ingested. But if it had some
     # before and still has a CLUSRCVR definition, its last queue was deleted.
-    has_definitions = not local_queues.isEmpty() or (
-        had_clchnames and _defines_cluster_receiver(view_key, topology)
-    )
+    receivers = local_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER))
+    has_definitions = not local_queues.isEmpty() or (had_clchnames and not receivers.isEmpty())
     return {queue for queue in undefined if has_definitions and not _is_default_xmitq(queue)}
-
-
-def _defines_cluster_receiver(view_key: DataFrame, topology: TopologyFrames) -> bool:
-    return not local_rows(view_key, topology.cluster_channels, (c.CHANNEL, c.CLUSTER)).isEmpty()
 
 
 def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKey, int]:
@@ -411,11 +406,22 @@ def read_associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[As
     others = _read_message_channels(lake, qmgr, snapshot_id)
     associations = []
     for channel, remote_qmgr in pairs:
-        association = _make_association(channel, remote_qmgr, queues, current)
-        beside = tuple(
-            other for other in others if other.xmitq in (association.current, association.next)
+        present = current.get((channel, remote_qmgr), _UNKNOWN_XMITQ)
+        next_queue = transmit.xmitq_after_next_start(channel, queues)
+        matches = transmit.matching_xmitqs(channel, queues.definitions)
+        beside = tuple(other for other in others if other.xmitq in (present.queue, next_queue))
+        associations.append(
+            Association(
+                channel,
+                remote_qmgr,
+                present.queue,
+                next_queue,
+                matches,
+                queues.defclxq,
+                present,
+                beside,
+            )
         )
-        associations.append(replace(association, beside=beside))
     return associations
 
 
@@ -425,23 +431,6 @@ def _cluster_senders(qmgr: str, view_key: DataFrame, topology: TopologyFrames) -
     remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
     rows = remote.select(c.CHANNEL, c.QMGR).collect()
     return sorted({(row[c.CHANNEL], row[c.QMGR]) for row in rows})
-
-
-def _make_association(
-    channel: str,
-    remote_qmgr: str,
-    queues: transmit.TransmissionQueues,
-    current: Mapping[_ChannelKey, CurrentXmitq],
-) -> Association:
-    return Association(
-        channel,
-        remote_qmgr,
-        queues.current.get((channel, remote_qmgr)) or None,
-        transmit.xmitq_after_next_start(channel, queues),
-        transmit.matching_xmitqs(channel, queues.definitions),
-        queues.defclxq,
-        current.get((channel, remote_qmgr), _UNKNOWN_XMITQ),
-    )
 
 
 def _describe_match(clchname: str) -> str:

@@ -12,7 +12,6 @@ switch, AMQ7341).
 """
 
 import uuid
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -126,27 +125,6 @@ class SwitchRequest:
         return self.pace.start if self.stopped_at is None else self.stopped_at
 
 
-def _make_switch_worker(request: SwitchRequest, switch_id: str) -> Callable[[pa.Table], pa.Table]:
-    """Return the `applyInArrow` function that simulates an xmitq switch on a channel's messages."""
-
-    def play(messages: pa.Table) -> pa.Table:
-        return to_blocks(
-            [_switch(_sort_for_switch(messages), request, switch_id)] if messages.num_rows else []
-        )
-
-    return play
-
-
-def _sort_for_switch(messages: pa.Table) -> pa.Table:
-    """Sort messages for an xmitq switch: the backlog in queue order (P27), then later arrivals."""
-    # IS_LATER marks the messages that arrive after the switch has started.
-    is_later = messages[IS_LATER]
-    arrival = pc.if_else(is_later, messages[ARRIVED_AT], 0)
-    return sort_nulls_first(
-        messages, is_later, arrival, *(messages[column] for column in XMITQ_ORDER)
-    )
-
-
 @dataclass(frozen=True, slots=True)
 class _Placements:
     """The messages' arrival times, followed by the results of `switch_in_steps`."""
@@ -158,20 +136,20 @@ class _Placements:
     rolled_back: int
 
 
-def _interruption_arrays(request: SwitchRequest) -> Interruptions:
-    stops = [stop for stop, _ in request.interruptions]
-    starts = [NEVER if start is None else start for _, start in request.interruptions]
-    return Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
-
-
 def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple[pa.Table, Row]:
+    # The backlog is in queue order (P27), followed by the messages that arrive after the start.
+    arrival = pc.if_else(messages[IS_LATER], messages[ARRIVED_AT], 0)
+    queue_order = (messages[column] for column in XMITQ_ORDER)
+    messages = sort_nulls_first(messages, messages[IS_LATER], arrival, *queue_order)
     arrived = messages[ARRIVED_AT].to_numpy()
     # If the channel stopped earlier, find when reallocation takes each message that it moves away.
     taken_at = np.full(len(arrived), NEVER, dtype=np.int64)
     if request.stopped_at is not None:
         reached_at = reallocation_times(arrived, request.stopped_at, request.rebalanced_per_second)
         taken_at = np.where(messages[_IS_REALLOCATED].to_numpy(), reached_at, NEVER)
-    stopped = _interruption_arrays(request)
+    stops = [stop for stop, _ in request.interruptions]
+    starts = [NEVER if start is None else start for _, start in request.interruptions]
+    stopped = Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
     placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
     rows = _placement_rows(messages, placed, request.association)
     constants = {
@@ -317,7 +295,10 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
     stop = _stop_event(request)
     (waits,) = waiting_filters(lake, [stop])
     messages = _messages_to_switch(lake, request, waits, rule_set)
-    worker = _make_switch_worker(request, switch_id)
+
+    def worker(rows: pa.Table) -> pa.Table:
+        return to_blocks([_switch(rows, request, switch_id)] if rows.num_rows else [])
+
     # Without grouping columns, all messages go to one task. There are no totals if there are none.
     with persisted(apply_in_arrow(messages, [], worker, BLOCK_SCHEMA)) as blocks:
         (figures,) = block_totals(blocks) or [_metrics_without_messages(request)]
@@ -388,72 +369,44 @@ def _messages_to_switch(
 
 
 def describe_switch(summary: SwitchSummary) -> list[str]:
-    end = summary.figures["step_2_at"]
-    pairs = summary.request.interruptions
-    in_step_1 = [
-        _describe_interruption(stop, start) for stop, start in pairs if end is None or stop < end
-    ]
-    in_step_2 = [
-        f"{format_micros(stop)} Interrupted in step 2: nothing is left to move."
-        for stop, _ in pairs
-        if end is not None and stop >= end
-    ]
-    return [
-        *_describe_reallocation(summary),
-        _describe_step_1(summary),
-        *in_step_1,
-        *_describe_rollbacks(summary),
-        *_describe_queue_growth(summary),
-        _describe_step_2(summary),
-        *in_step_2,
-    ]
-
-
-def _describe_reallocation(summary: SwitchSummary) -> list[str]:
     request = summary.request
-    if request.stopped_at is None:
-        return []
-    text = (
-        f"{format_micros(request.stopped_at)} The channel stops (STOPPED). Its "
-        f"messages go through workload balancing again at {request.rebalanced_per_second:,} per "
-        f"second, and {summary.figures['rebalanced']:,} are reallocated to other channels before "
-        "the switch reaches them."
-    )
-    return [text]
-
-
-def _describe_step_1(summary: SwitchSummary) -> str:
-    xmitqs = summary.request.association
+    xmitqs = request.association
     figures = summary.figures
-    later = figures["arrived_in_step_1"]
-    return (
-        f"{format_micros(summary.request.pace.start)} Step 1: the channel starts. The switch moves "
-        f"its messages from {xmitqs.current} to {xmitqs.next} in order, at "
-        f"{summary.request.pace.per_second:,} per second. New messages ({later:,}) still go to "
-        f"{xmitqs.current}, which is the queue shown in the channel status."
+    lines = []
+    if request.stopped_at is not None:
+        lines.append(
+            f"{format_micros(request.stopped_at)} The channel stops (STOPPED). Its messages go "
+            f"through workload balancing again at {request.rebalanced_per_second:,} per second, "
+            f"and {figures['rebalanced']:,} are reallocated to other channels before the switch "
+            "reaches them."
+        )
+    lines.append(
+        f"{format_micros(request.pace.start)} Step 1: the channel starts. The switch moves its "
+        f"messages from {xmitqs.current} to {xmitqs.next} in order, at "
+        f"{request.pace.per_second:,} per second. New messages ({figures['arrived_in_step_1']:,}) "
+        f"still go to {xmitqs.current}, which is the queue shown in the channel status."
     )
 
+    in_step_2 = []
+    for stop, start in request.interruptions:
+        at = format_micros(stop)
+        if figures["step_2_at"] is not None and stop >= figures["step_2_at"]:
+            in_step_2.append(f"{at} Interrupted in step 2: nothing is left to move.")
+            continue
+        then = "The channel stays stopped."
+        if start is not None:
+            then = f"Step 1 resumes at {format_micros(start)}."
+        lines.append(f"{at} Interrupted: the current transaction is rolled back. {then}")
 
-def _describe_interruption(stop: int, start: int | None) -> str:
-    goes_on = (
-        "The channel stays stopped."
-        if start is None
-        else f"Step 1 resumes at {format_micros(start)}."
-    )
-    return f"{format_micros(stop)} Interrupted: the current transaction is rolled back. {goes_on}"
+    if figures["rolled_back"]:
+        moves = counted(figures["rolled_back"], "move")
+        lines.append(f"Interruptions rolled back {moves}, leaving those messages on the old queue.")
+    if summary.outrun:
+        lines.append(_describe_queue_growth(summary))
+    return [*lines, _describe_step_2(summary), *in_step_2]
 
 
-def _describe_rollbacks(summary: SwitchSummary) -> list[str]:
-    rolled_back = summary.figures["rolled_back"]
-    if not rolled_back:
-        return []
-    moves = counted(rolled_back, "move")
-    return [f"Interruptions rolled back {moves}, leaving those messages on the old queue."]
-
-
-def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
-    if not summary.outrun:
-        return []
+def _describe_queue_growth(summary: SwitchSummary) -> str:
     figures = summary.figures
     pace = summary.request.pace
     old = summary.request.association.current
@@ -465,19 +418,14 @@ def _describe_queue_growth(summary: SwitchSummary) -> list[str]:
         f"{format_micros(figures['deepest_at'])}"
     )
     if figures["step_2_at"] is None:
-        return [f"{text}."]
+        return f"{text}."
+    text += "; the average arrival rate is"
     if rate < pace.per_second:
-        return [
-            (
-                f"{text}; the average arrival rate is only {rate:,.1f} per second, so step 1 "
-                "still finishes."
-            )
-        ]
-    end = (
-        f"the average arrival rate is {rate:,.1f} per second. At that rate step 1 never finishes. "
-        "It finishes here only because arrivals in the lake stop or slow down."
+        return f"{text} only {rate:,.1f} per second, so step 1 still finishes."
+    return (
+        f"{text} {rate:,.1f} per second. At that rate step 1 never finishes. It finishes here only "
+        "because arrivals in the lake stop or slow down."
     )
-    return [f"{text}; {end}"]
 
 
 def _describe_step_2(summary: SwitchSummary) -> str:
