@@ -220,15 +220,14 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
     from clwl_spark.lakehouse.ingest.gaps import Previous
     from clwl_spark.lakehouse.ingest.last_known import keep_last_known
     from clwl_spark.lakehouse.stored_snapshots.capture_log import write_log
-    from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
+    from clwl_spark.snapshots.catalog import snapshot_catalog
     from clwl_spark.tables import SNAPSHOTS
     from clwl_spark.tables import columns as c
 
     options, replies, lake = collection.options, collection.replies, context.lake
     if not replies.answered:
         return collection
-    has_snapshots = lake.exists(SNAPSHOTS.name)
-    catalog = snapshot_catalog(lake) if has_snapshots else SnapshotCatalog(lake.root, ())
+    catalog = snapshot_catalog(lake, or_empty=True)
     latest = catalog.valid[-1] if catalog.valid else None
     may_skip = not (replies.gaps or options.always or options.snapshot)
     if may_skip and latest and latest is catalog.ordered[-1]:
@@ -237,7 +236,7 @@ def ingest_collection(context: Context, collection: Collection) -> Collection:
         if sources[latest.snapshot_id].endswith(f"Z-{replies.digest}"):
             return replace(collection, snapshot_id=latest.snapshot_id)
     name = options.snapshot or replies.folder.name
-    if any(x.snapshot_id == name for x in catalog.ordered):
+    if name in catalog.names:
         # Merging into it would keep the objects that have been deleted since.
         raise UsageError(
             f"snapshot '{name}' already exists. The collected replies are saved in "

@@ -19,7 +19,7 @@ from clwl_spark.mq.attributes import Text as Syntax
 from clwl_spark.mq.commands import parameter, stored_parameter
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.rows import group_by, pick, without_empty
+from clwl_spark.rows import group_by, pick, without_empty, without_keys
 from clwl_spark.snapshots import diff
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.definitions import value_text
@@ -135,10 +135,7 @@ def group_changes_by_object(changes: Iterable[Change]) -> list[list[Change]]:
     """
     objects: dict[object, dict[str, list[Change]]] = defaultdict(lambda: defaultdict(list))
     for change in changes:
-        name = (
-            change[diff.TABLE],
-            *(value for key, value in change[diff.KEY].items() if key != c.CLUSTER),
-        )
+        name = (change[diff.TABLE], *without_keys(change[diff.KEY], [c.CLUSTER]).values())
         objects[name][change[diff.KEY].get(c.CLUSTER)].append(change)
     return [merged for rows in objects.values() for merged in _merge_cluster_move([*rows.values()])]
 

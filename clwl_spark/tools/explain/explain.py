@@ -466,20 +466,17 @@ def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDe
         notes.append(
             f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
         )
-    notes.append(f"cluster view: {_view_note(request.qmgr, sender)}")
+
+    view = f"{request.qmgr} is assumed to know every object defined in its clusters"
+    displayed = [table for table, observer in sender.view.items() if observer == request.qmgr]
+    if displayed:
+        view = f"remote {_tables_text(displayed)} come from {request.qmgr}'s own DISPLAY output"
+        if sender.partly:
+            view += f", which is incomplete for {_tables_text(sender.partly)}"
+    notes.append(f"cluster view: {view}")
     if sender.authority:
         notes.append(sender.authority)
     return notes
-
-
-def _view_note(qmgr: str, sender: SenderDetails) -> str:
-    displayed = [table for table, observer in sender.view.items() if observer == qmgr]
-    if not displayed:
-        return f"{qmgr} is assumed to know every object defined in its clusters"
-    note = f"remote {_tables_text(displayed)} come from {qmgr}'s own DISPLAY output"
-    if sender.partly:
-        note += f", which is incomplete for {_tables_text(sender.partly)}"
-    return note
 
 
 def _tables_text(tables: Sequence[str]) -> str:

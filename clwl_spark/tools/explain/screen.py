@@ -54,7 +54,9 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     parts += [Text(line) for line in explanation_cause_lines(explanation)]
     parts.append(Text(resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
-    parts += warning_lines(_other_warnings(explanation))
+    # The faults that stop messages are printed separately. A warning on one ends with its detail.
+    details = tuple(ending.detail for ending in explanation.flow.endings if ending.is_harm)
+    parts += warning_lines(text for text in explanation.warnings if not text.endswith(details))
     if explanation.candidates:
         parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:
@@ -66,16 +68,6 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     if explanation.fix_check:
         parts += [Text(), Text(explanation.fix_check.text)]
     return Group(*parts)
-
-
-def _other_warnings(explanation: Explanation) -> list[str]:
-    """Return an explanation's warnings, without those that would repeat a listed problem.
-
-    The faults that stop messages are printed separately. A warning about one ends with the fault's
-    `detail`, by which it is recognized.
-    """
-    details = tuple(ending.detail for ending in explanation.flow.endings if ending.is_harm)
-    return [warning for warning in explanation.warnings if not warning.endswith(details)]
 
 
 def _ends_elsewhere(explanation: Explanation) -> bool:

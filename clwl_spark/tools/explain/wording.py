@@ -161,7 +161,7 @@ def _clwlmruc_text(elimination: _Elimination) -> str:
     limit = sum(
         rival[c.ELIMINATED_BY] is None and not rival[c.IS_LOCAL] for rival in elimination.rivals
     )
-    others = "another route was" if limit == 1 else f"{limit} other routes were"
+    others = plural(limit, "another route was", f"{limit} other routes were")
     return f"CLWLMRUC({limit}) of {elimination.qmgr}: {others} used more recently, or come first"
 
 

@@ -16,6 +16,7 @@ from typing import Any, Final
 from pyspark.sql import Row
 from pyspark.sql import functions as F
 
+from clwl_spark.cli.screen.wording import on_qmgr
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.store.lake import Lake
@@ -267,9 +268,9 @@ def explain_message(
     """
     legs = _read_legs(lake, message_id, qmgr)
     if not legs:
-        where = f" on {qmgr}" if qmgr else ""
+        message = on_qmgr(message_id.hex().upper(), qmgr)
         raise UnknownMessageError(
-            f"no message {message_id.hex().upper()}{where} has been routed in {lake.root}: check "
+            f"no message {message} has been routed in {lake.root}: check "
             f"the message ID, or run `clwl route --hops {DAILY_HOPS}` first"
         )
     events = done_events(lake).select(EVENT_ID, c.STATUS, c.SNAPSHOT_ID)

@@ -51,6 +51,7 @@ from clwl_spark.tables.hops import (
 )
 from clwl_spark.tables.timestamps import SECOND, format_timestamp, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
+from clwl_spark.tools.report.causes import cause_ids
 from clwl_spark.tools.report.charts import HostCharts, main_queues, read_charts
 from clwl_spark.tools.report.diagrams import ending_state
 from clwl_spark.tools.report.endings import RootCause, RoutedFlow
@@ -68,6 +69,7 @@ _FINAL_REASON: Final = "final_reason"
 _ROOT_CAUSE: Final = (CAUSE, "cause_qmgr", "cause_object")
 _END: Final = (DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, *_ROOT_CAUSE, IS_EXPECTED)
 _NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR, c.OBJECT_TYPE)
+_ARRIVED: Final = [disposition.value for disposition in ARRIVED]
 _PATH: Final = "path_key"
 _IS_MATCH: Final = "is_match"
 _IS_LATE: Final = "is_late"
@@ -189,7 +191,7 @@ def draw_subject(context: Context, subject: Subject, max_nodes: int) -> FlowMap:
 
 
 def _messages_by_cause(history: History, flows: Sequence[RoutedFlow]) -> dict[str, float]:
-    ids = {flow.cause: cause.id for cause in history.causes for flow in cause.flows}
+    ids = cause_ids(history.causes)
     messages: dict[str, float] = {}
     for flow in flows:
         if cause_id := ids.get(flow.cause):
@@ -311,7 +313,7 @@ def _late_ends(lake: Lake) -> tuple[TimeSpan, Column] | None:
     first, last = held_counts(lake).agg(*times).collect()[0]
     if first is None:
         return None
-    has_arrived = F.col(DISPOSITION).isin(*(arrived.value for arrived in ARRIVED))
+    has_arrived = F.col(DISPOSITION).isin(_ARRIVED)
     is_late = F.isnotnull(DELAYED_UNTIL) & has_arrived & ~F.col(CAUSE).isin(*UNREADABLE_CAUSES)
     return TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1)), is_late
 
@@ -335,7 +337,7 @@ def _ends_of_cause(context: Context, cause_id: str) -> tuple[TimeSpan, Column] |
 def _first_ends(completed: CompletedHops, condition: Column, limit: int) -> list[Row]:
     """Return the earliest `limit` ends of single messages that meet a condition."""
     delay = F.floor((F.unix_micros(DELAYED_UNTIL) - F.unix_micros(c.PUT_TIME)) / SECOND)
-    is_late = F.col(DISPOSITION).isin(*(arrived.value for arrived in ARRIVED))
+    is_late = F.col(DISPOSITION).isin(_ARRIVED)
     delay = F.when(is_late, delay).cast("bigint").alias("delay_seconds")
     put = (c.PUT_TIME, c.QMGR, c.PUT_SEQ, c.MESSAGE_ID)
     result = (*_NAMES, DISPOSITION, _FINAL_QMGR, _FINAL_QUEUE, _FINAL_REASON, SUBSCRIPTION, COPIES)

@@ -4,9 +4,8 @@ The daily job adds a snapshot every day, so a new snapshot is no sign of a repai
 which nobody put to the faulty queue.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
-from itertools import chain
 from typing import Final
 
 from clwl_spark.lakehouse.counts.dispositions import (
@@ -19,7 +18,7 @@ from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.links.hops import OpenPaths
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.findings import PutNames, put_names
+from clwl_spark.routing.paths.findings import put_names
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import by_class
@@ -27,7 +26,7 @@ from clwl_spark.rows import group_by
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.tools.diagnose.traffic import count_puts
 from clwl_spark.tools.report.endings import RootCause, RoutedFlow
-from clwl_spark.tools.report.repairs import Status, check_repair
+from clwl_spark.tools.report.repairs import Status, check_repair, retry_puts
 
 LOOK_BACK: Final = 32 * DAY
 """This covers a monthly job, and keeps a scrape from growing with the lake."""
@@ -75,34 +74,20 @@ def _with_status(
     """
     harm = (count for count in ends.counts if count.ending.is_harm)
     by_cause = group_by(harm, lambda count: count.ending.stored_cause)
+    puts = {
+        cause: [count.put for count in counts if count.put] for cause, counts in by_cause.items()
+    }
     # Any combination of bind option, length and persistence can decide whether a put fails.
-    variants = group_by(count_puts(lake, paths, by_persistence=True), put_names)
-    puts = {cause: _puts_to_retry(failures, variants) for cause, failures in by_cause.items()}
-    flows = paths.flows(chain.from_iterable(puts.values()))
+    flows = retry_puts(paths, puts, count_puts(lake, paths, by_persistence=True))
 
     for cause, failures in by_cause.items():
         failed = list(map(_as_flow, failures))
         endings = [count.ending for count in failures]
-        retried = [flows[put] for put in puts[cause]]
+        retried = flows[cause]
         standing = check_repair(paths.network, failed, endings, retried, has_stopped=has_stopped)
         # If no put is known that could be followed again, nothing proves a repair.
         status = standing.status if retried else Status.UNPROVEN
         yield status, failures
-
-
-def _puts_to_retry(
-    failures: list[EndingCount], variants: Mapping[PutNames, list[Put]]
-) -> list[Put]:
-    """Return the puts to follow again, to check whether some failures are repaired.
-
-    A failure identifies its put only by sender and target. `variants` supplies each combination of
-    options, such as bind and length, with which that put was made.
-    """
-    puts: set[Put] = set()
-    for count in failures:
-        if count.put:
-            puts.update(variants.get(put_names(count.put), [count.put]))
-    return sorted(puts)
 
 
 def _as_flow(count: EndingCount) -> RoutedFlow:

@@ -48,7 +48,7 @@ from clwl_spark.settings import Settings, read_settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS, SNAPSHOTS
+from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
 from clwl_spark.tables.runs import NEW_MESSAGES, RESTATES
@@ -282,9 +282,7 @@ def _current_puts(lake: Lake, counts: Counts) -> _CurrentPuts | None:
         return None
 
     newest = max(spans, key=lambda span: span.last)
-    snapshots: Sequence[str] = [newest.snapshot_id]
-    if lake.exists(SNAPSHOTS.name):
-        snapshots = snapshot_catalog(lake).with_same_definitions(newest.snapshot_id)
+    snapshots = snapshot_catalog(lake, or_empty=True).with_same_definitions(newest.snapshot_id)
     since = min(span.first for span in spans if span.snapshot_id in snapshots)
     # If the user asked for a period, the gauges cover all of it, even across changed definitions.
     first = min(span.first for span in spans) if lake.span else since
@@ -411,10 +409,8 @@ def _earlier_failures(
     if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
         recent_since = max(min(span.last, until) for span in spans if span.first < until) - DAY
     # A snapshot that is no longer valid cannot prove a repair.
-    is_valid = lake.exists(SNAPSHOTS.name) and any(
-        ref.snapshot_id == newest for ref in snapshot_catalog(lake).refs
-    )
-    snapshot_id = newest if is_valid else None
+    valid = {ref.snapshot_id for ref in snapshot_catalog(lake, or_empty=True).refs}
+    snapshot_id = newest if newest in valid else None
     paths_of = paths_by_snapshot(lake, rule_set)
 
     def lasting_between(start: int, end: int, *, is_recent: bool) -> Iterator[DispositionCounts]:

@@ -18,8 +18,9 @@ from clwl_spark.lakehouse.backlogs.release import is_up_to_date
 from clwl_spark.lakehouse.counts.held import has_held, held_steps, without_held
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.tables import HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
@@ -59,7 +60,7 @@ HELD_UNTIL: Final = "held_until"
 GONE_AT: Final = "gone_at"
 """When MQ reallocates it from this route."""
 HOP_VIA: Final = "hop_via"
-_ROUTE: Final = [column for column in OUTCOMES.names if column not in (c.OUT_OF_ORDER, c.RUN_ID)]
+_ROUTE: Final = other_than(OUTCOMES.names, c.OUT_OF_ORDER, c.RUN_ID)
 _TEXTS: Final = (
     WAIT_END,
     WAIT_CHANNEL,
@@ -196,11 +197,8 @@ def _held_legs(lake: Lake, condition: Column | None, *, with_copies: bool) -> Da
 
 def _as_leg(rows: DataFrame) -> DataFrame:
     """Select the columns of a leg from outcomes, hops or held steps; null where they lack one."""
-    cells = {
-        column: F.lit(None).cast(data_type)
-        for column, data_type in _ADDED.items()
-        if column not in rows.columns
-    }
+    absent = without_keys(_ADDED, rows.columns)
+    cells = {column: F.lit(None).cast(data_type) for column, data_type in absent.items()}
     # In a leg, `qmgr` is where the hop happens. The queue manager of the first put moves to ORIGIN.
     cells[c.QMGR] = F.col(AT_QMGR)
     cells[ORIGIN] = F.when(F.col(HOP) > 1, F.col(c.QMGR))

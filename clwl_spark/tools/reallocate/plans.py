@@ -13,6 +13,7 @@ from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes, RouteTable, inel
 from clwl_spark.lakehouse.counts.later_plans import replan_hops
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import Algorithm, ObjectType
 from clwl_spark.routing.links.hops import load_plans
 from clwl_spark.routing.paths.put_plans import PutPlan, topic_string
@@ -194,4 +195,4 @@ def favouring_rule(plan: PutPlan, channel: str, algorithm: Algorithm) -> int:
         return _DECIDED_BY_BALANCING
     order = rule_numbers_in_order(algorithm)
     after_membership = order[order.index(2) + 1 :]  # Rules 1 and 2 remove what is no route at all.
-    return next((rule for rule in reversed(after_membership) if rule in rules), _NO_OTHER_ROUTE)
+    return next(reversed(among(after_membership, rules)), _NO_OTHER_ROUTE)

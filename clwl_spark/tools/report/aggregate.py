@@ -11,8 +11,8 @@ Source: SEMANTICS 9, P18.
 
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -232,27 +232,14 @@ class Publication:
     own: tuple[Subscription, ...] = ()
 
 
+_Route = tuple[str, str | None, int]
+"""A destination, its channel, and the number of outcomes."""
+
+
 class _TopicKey(NamedTuple):
     snapshot_id: str
     qmgr: str
     topic: str
-
-
-@dataclass
-class _TopicOutcomes:
-    """The outcomes of one publisher, topic string and snapshot: (destination, channel, count)."""
-
-    key: _TopicKey
-    ways: list[tuple[str, str | None, int]] = field(default_factory=list)
-
-    @property
-    def place(self) -> Put:
-        _, qmgr, topic = self.key
-        return Put(qmgr, topic, object_type=ObjectType.TOPIC.value)
-
-    @property
-    def outcomes(self) -> int:
-        return sum(count for _, _, count in self.ways)
 
 
 def follow_publications(aggregate: OutcomeSums, paths_of: OpenPaths) -> tuple[Publication, ...]:
@@ -260,16 +247,27 @@ def follow_publications(aggregate: OutcomeSums, paths_of: OpenPaths) -> tuple[Pu
 
     `paths_of` returns the path engine of a snapshot.
     """
-    by_snapshot = group_by(_busiest_topics(aggregate), lambda topic: topic.key.snapshot_id)
-    followed = [
-        publication
-        for snapshot_id, published in list(by_snapshot.items())[:TOP_SNAPSHOTS]
-        for publication in _follow_in_snapshot(paths_of(snapshot_id), published)
-    ]
+    routes = _busiest_topics(aggregate)
+    outcomes = {key: sum(count for _, _, count in routes[key]) for key in routes}
+    busiest_first = sorted(routes, key=lambda key: (-outcomes[key], key))
+    by_snapshot = group_by(busiest_first, lambda key: key.snapshot_id)
+    followed = []
+    for snapshot_id, keys in list(by_snapshot.items())[:TOP_SNAPSHOTS]:
+        paths = paths_of(snapshot_id)
+        puts = {key: Put(key.qmgr, key.topic, object_type=ObjectType.TOPIC.value) for key in keys}
+        # This computes the hops of these puts and caches them in `paths.flow_hops`.
+        paths.explore(puts.values())
+        for key, put in puts.items():
+            first = paths.flow_hops[put]
+            copies = _copies(paths, first, routes[key])
+            own = _subscriptions_on(first, key.qmgr)
+            followed.append(
+                Publication(key.qmgr, key.topic, snapshot_id, outcomes[key], copies, own)
+            )
     return tuple(sorted(followed, key=lambda x: (-x.outcomes, x.qmgr, x.topic, x.snapshot_id)))
 
 
-def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
+def _busiest_topics(aggregate: OutcomeSums) -> dict[_TopicKey, list[_Route]]:
     key = (c.SNAPSHOT_ID, c.QMGR, c.OBJECT_NAME)
     arrived = aggregate.rows.where(
         (F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
@@ -281,40 +279,19 @@ def _busiest_topics(aggregate: OutcomeSums) -> list[_TopicOutcomes]:
     top = arrived.groupBy(*key).agg(total).orderBy(F.desc(COUNT), *key).limit(TOP_TOPICS)
     routes = arrived.join(broadcast(top.drop(COUNT)), list(key))
     rows = routes.groupBy(*key, c.DEST_QMGR, c.CHANNEL).agg(total).collect()
-    by_key: dict[_TopicKey, _TopicOutcomes] = {}
+    by_key: dict[_TopicKey, list[_Route]] = {}
     for row in sorted(rows, key=lambda row: (row[c.DEST_QMGR], row[c.CHANNEL] or "")):
         topic_key = _TopicKey(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.OBJECT_NAME])
-        route = (row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT])
-        by_key.setdefault(topic_key, _TopicOutcomes(topic_key)).ways.append(route)
-    return sorted(by_key.values(), key=lambda topic: (-topic.outcomes, topic.key))
+        by_key.setdefault(topic_key, []).append((row[c.DEST_QMGR], row[c.CHANNEL], row[COUNT]))
+    return by_key
 
 
-def _follow_in_snapshot(paths: Paths, published: Sequence[_TopicOutcomes]) -> Iterator[Publication]:
-    """Yield, per publisher and topic, where its publications' copies go and who subscribes."""
-    # This computes the hops of these puts and caches them in `paths.flow_hops`.
-    paths.explore(outcomes.place for outcomes in published)
-    for topic_outcomes in published:
-        snapshot_id, qmgr, topic = topic_outcomes.key
-        first = paths.flow_hops[topic_outcomes.place]
-        copies = _copies(paths, first, topic_outcomes.ways)
-        yield Publication(
-            qmgr,
-            topic,
-            snapshot_id,
-            topic_outcomes.outcomes,
-            copies,
-            _subscriptions_on(first, qmgr),
-        )
-
-
-def _copies(
-    paths: Paths, flow_hop: FlowHop, routes: Iterable[tuple[str, str | None, int]]
-) -> tuple[Copies, ...]:
+def _copies(paths: Paths, flow_hop: FlowHop, routes: Iterable[_Route]) -> tuple[Copies, ...]:
     """Return how many copies of a topic's publications each channel carries, and for whom.
 
     The publisher's routes come first, then those on which topic hosts forward the copies.
 
-    `flow_hop` is the publisher's, and `routes` has its outcomes as (destination, channel, count).
+    `flow_hop` and `routes` are the publisher's.
     """
     qmgr = flow_hop.hop.place.qmgr
     # These are the topic hosts, each with the hop at which it forwards the publication.

@@ -8,7 +8,6 @@ One finding of the latest snapshot's diagnosis can cover several stored causes.
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from itertools import chain
 from typing import Final, NamedTuple
 
 from clwl_spark.mq.text.lists import join_names
@@ -20,16 +19,14 @@ from clwl_spark.routing.paths.findings import (
     Impact,
     as_sentence,
     finding_sort_key,
-    put_names,
 )
-from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Fault, Put
 from clwl_spark.rows import Row, group_by, sum_by, without_keys
 from clwl_spark.snapshots.catalog import SnapshotCatalog
 from clwl_spark.tables.timestamps import from_epoch_micros, optional_timestamp
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.report.endings import PutNames, RootCause, RoutedEndings, RoutedFlow
-from clwl_spark.tools.report.repairs import Standing, Status, check_repair
+from clwl_spark.tools.report.repairs import Standing, Status, check_repair, retry_puts
 
 _IMPACTS: Final = {"harm": Impact.HARM, "warn": Impact.UNREAD, "unknown": Impact.UNCLEAR}
 _MAX_FIXES: Final = 3
@@ -102,6 +99,10 @@ class ListedCause:
             "last_put": optional_timestamp(max(times, default=None)),
             "snapshot_id": self.snapshot_id,
         }
+
+
+def cause_ids(causes: Iterable[ListedCause]) -> dict[RootCause, str]:
+    return {flow.cause: cause.id for cause in causes for flow in cause.flows}
 
 
 class _MergedCauses(NamedTuple):
@@ -228,12 +229,19 @@ def _standings(
     last_met = {flow.cause: flow.last_put for flow in oldest_first}
     newest_put = _last_put(oldest_first)
 
-    standings = _met_under_latest_definitions(last_met, catalog)
+    # A cause that was met under the current definitions needs no further check. A retry could even
+    # mislead: it simulates a new MQOPEN, whereas routed handles may still be bound to the fault.
+    latest_id = catalog.refs[-1].snapshot_id
+    defined_since = catalog.refs[-len(catalog.with_same_definitions(latest_id))].valid_from
+    why = f"Messages met it, and the definitions are the same in {latest_id}."
+    broken = Standing(Status.BROKEN, why)
+    standings = {cause: broken for cause, last in last_met.items() if last >= defined_since}
     # Messages with an unknown end can prove neither a fault nor a repair.
     standings |= {cause: _END_UNKNOWN for cause in by_cause if cause.state == "unknown"}
 
     undecided = without_keys(by_cause, standings)
-    retried = _retry_puts(undecided, present)
+    failed_puts = {cause: [flow.put for flow in flows] for cause, flows in undecided.items()}
+    retried = retry_puts(present.paths, failed_puts, present.puts)
     endings = group_by((x for x, _ in routed.counts.endings), lambda ending: ending.stored_cause)
     for cause, flows in undecided.items():
         # A cause has stopped if there are puts under a later snapshot than the last that had it.
@@ -246,42 +254,6 @@ def _standings(
             has_stopped=has_stopped,
         )
     return standings
-
-
-def _met_under_latest_definitions(
-    last_met: Mapping[RootCause, int], catalog: SnapshotCatalog
-) -> dict[RootCause, Standing]:
-    """Return the standing `broken` for each cause that puts met under the current definitions.
-
-    These need no further check. Following the put again could even be misleading: it simulates a
-    new MQOPEN, whereas the routed messages include handles that are still bound to the fault.
-
-    `last_met` has the time of the last put that met each cause.
-    """
-    latest_id = catalog.refs[-1].snapshot_id
-    unchanged_snapshots = len(catalog.with_same_definitions(latest_id))
-    defined_since = catalog.refs[-unchanged_snapshots].valid_from
-    why = f"Messages met it, and the definitions are the same in {latest_id}."
-    broken = Standing(Status.BROKEN, why)
-    return {cause: broken for cause, last in last_met.items() if last >= defined_since}
-
-
-def _retry_puts(by_cause: _FlowsByCause, present: Present) -> dict[RootCause, list[Flow]]:
-    """Return, for each cause, the paths that its failed puts would take under the latest snapshot.
-
-    A put is followed once for each set of options that it was made with, such as bind option and
-    length, because the fault may depend on them.
-    """
-    variants = group_by(present.puts, put_names)
-
-    def with_options(flows: Sequence[RoutedFlow]) -> list[Put]:
-        return sorted(
-            {put for flow in flows for put in variants.get(put_names(flow.put), [flow.put])}
-        )
-
-    puts = {cause: with_options(flows) for cause, flows in by_cause.items()}
-    retried = present.paths.flows(chain.from_iterable(puts.values()))
-    return {cause: [retried[put] for put in puts[cause]] for cause in puts}
 
 
 def _describe(flows: Sequence[RoutedFlow]) -> Finding:

@@ -35,7 +35,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import HOP_ENDINGS, ROUTE_PLANS, SNAPSHOTS
+from clwl_spark.tables import HOP_ENDINGS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.hops import COPIES, ENDING_ID, FIRST_PLAN_ID
@@ -194,7 +194,7 @@ def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
     very many. The latest valid snapshot decides which names are alike, since the failed puts are
     later followed again under it. Without a snapshot, nothing is merged.
     """
-    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    refs = snapshot_catalog(lake, or_empty=True).refs
     if not refs:
         return to_arrow
     return by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set)

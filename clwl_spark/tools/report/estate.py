@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, QmType
 from clwl_spark.routing.paths.changes.operations import SENDING, channel_ends
 from clwl_spark.routing.paths.channels import sender_crossing
@@ -75,9 +76,7 @@ class Inventory:
         An object can have a row for each queue manager that reported it.
         """
         if table.name not in self._tables:
-            names = [
-                name for name in table.names if name not in (c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)
-            ]
+            names = other_than(table.names, c.SNAPSHOT_ID, c.SOURCE, c.ALTERED)
             rows = self._lake.in_memory(table.name, c.SNAPSHOT_ID, [self.snapshot_id], names=names)
             self._tables[table.name] = rows
         return self._tables[table.name]
@@ -90,8 +89,11 @@ class Inventory:
         """
         rows = self.table(table) if where is None else self.table(table).filter(where)
         defaults = FILLED_DEFAULTS.get(table.name, {})
-        best = _best_view_of_each_object(table, rows.to_pylist())
-        return [defaults | without_nulls(row) for row in best]
+        keys = other_than(table.keys, c.SNAPSHOT_ID, c.OBSERVER)
+        # The preferred row of each object is sorted last, so it replaces the others.
+        in_order = sorted(rows.to_pylist(), key=_view_precedence)
+        best = {tuple(row[key] or "" for key in keys): row for row in in_order}
+        return [defaults | without_nulls(best[identity]) for identity in sorted(best)]
 
     @cached_property
     def receivers(self) -> dict[str, list[Row]]:
@@ -126,16 +128,6 @@ class Inventory:
             for status in self.rows(QUEUE_STATUS, is_listed)
         }
         return [statuses.get((queue[c.QMGR], queue[c.QUEUE]), {}) | queue for queue in queues]
-
-
-def _best_view_of_each_object(table: Table, rows: Iterable[Row]) -> list[Row]:
-    keys = [key for key in table.keys if key not in (c.SNAPSHOT_ID, c.OBSERVER)]
-    by_object = {}
-    # The preferred row of each object is sorted last, so it replaces the others.
-    for row in sorted(rows, key=_view_precedence):
-        identity = tuple(row[key] or "" for key in keys)
-        by_object[identity] = row
-    return [by_object[identity] for identity in sorted(by_object)]
 
 
 def _view_precedence(row: Row) -> tuple[bool, bool]:

@@ -217,9 +217,9 @@ def _path_fields(lake: Lake, aggregate: OutcomeSums, rule_set: RuleSet) -> Row:
 
 
 def latest_snapshot(lake: Lake) -> str:
-    valid = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else []
+    catalog = snapshot_catalog(lake, or_empty=True)
     # `chosen(None)` is the snapshot that commands use by default.
-    return snapshot_catalog(lake).chosen(None) if valid else ""
+    return catalog.chosen(None) if catalog.valid else ""
 
 
 def _compare_with_observed(lake: Lake, rule_set: RuleSet) -> Conformity | None:

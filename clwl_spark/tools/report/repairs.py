@@ -7,9 +7,10 @@ A cause is checked by retrying the puts that met it: their paths are followed ag
 snapshot, whose queue managers and channels are the `network`.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
-from typing import Final, NamedTuple
+from itertools import chain
+from typing import Final, NamedTuple, TypeVar
 
 from clwl_spark.checks.channels import DOWN_STATUSES, worst_channel_status
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
@@ -23,12 +24,14 @@ from clwl_spark.mq.vocabulary import (
     Reason,
     Usage,
 )
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import put_names
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Ending
+from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.routing.paths.root_causes import at_root
-from clwl_spark.rows import Row, only_keys
+from clwl_spark.rows import Row, group_by, only_keys
 from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import NOT_PREDICTED
@@ -41,6 +44,9 @@ _AFTERWARDS: Final[dict[str, str]] = {
     Disposition.DEAD_LETTERED: "Dead letters stay where they are until they are handled.",
 }
 _STILL_BOUND: Final = "New opens avoid it, but a handle that is bound to it does not."
+
+
+_Cause = TypeVar("_Cause")
 
 
 class Status(StrEnum):
@@ -60,6 +66,23 @@ class Standing(NamedTuple):
 
     status: Status
     why: str = ""
+
+
+def retry_puts(
+    paths: Paths, failed: Mapping[_Cause, Iterable[Put]], recorded: Iterable[Put]
+) -> dict[_Cause, list[Flow]]:
+    """Return, for each cause, the paths that its failed puts would take under a later snapshot.
+
+    A put is followed once for each set of options that it was `recorded` with, such as bind option
+    and length, because the fault may depend on them.
+    """
+    variants = group_by(recorded, put_names)
+    by_cause = {
+        cause: sorted({variant for put in puts for variant in variants.get(put_names(put), [put])})
+        for cause, puts in failed.items()
+    }
+    flows = paths.flows(chain.from_iterable(by_cause.values()))
+    return {cause: [flows[put] for put in puts] for cause, puts in by_cause.items()}
 
 
 def check_repair(

@@ -14,6 +14,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.counts.reading import Counts
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rules.marking import keep_most_recently_used
@@ -93,7 +94,7 @@ def join_plan_traffic(lake: TableSource, aggregate: OutcomeSums) -> PlanTraffic:
     # and a join would not match the rows whose channel is null.
     both = usage.unionByName(carried, allowMissingColumns=True)
     channels = both.groupBy(*_LINK).agg(
-        *(F.max(column).alias(column) for column in usage.columns if column not in _LINK)
+        *(F.max(column).alias(column) for column in other_than(usage.columns, *_LINK))
     )
     return PlanTraffic(_with_rule_15(lake, weighted), checkpoint(channels))
 

@@ -9,7 +9,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables.days import round_down
 from clwl_spark.tables.timestamps import SECOND, format_micros
-from clwl_spark.tools.report.causes import ListedCause
+from clwl_spark.tools.report.causes import ListedCause, cause_ids
 from clwl_spark.tools.report.endings import Bar, RoutedEndings
 
 
@@ -21,7 +21,7 @@ def timeline_json(
     Each bar has the messages of one bucket with the same result, cause and progress. `causes`
     supply the IDs by which the page links a bar to its cause.
     """
-    ids = {flow.cause: cause.id for cause in causes for flow in cause.flows}
+    ids = cause_ids(causes)
     sums: dict[tuple[int, str, str, str], float] = defaultdict(float)
     for bar in routed.bars:
         cause_id = ids.get(bar.cause, "")

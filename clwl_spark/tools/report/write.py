@@ -19,7 +19,6 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.rows import Row, group_by, json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
-from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tools.report.causes import ListedCause
 from clwl_spark.tools.report.charts import main_queues, read_charts
 from clwl_spark.tools.report.data import ReportData
@@ -138,8 +137,7 @@ def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
 def _skipped_snapshots_warning(context: Context) -> str:
     """Name the snapshots that routing skips because they failed validation; "" if none did."""
     with watching_skipped(context) as skipped:
-        if context.lake.exists(SNAPSHOTS.name):
-            snapshot_catalog(context.lake).note_skipped()  # This adds them to `skipped`.
+        snapshot_catalog(context.lake, or_empty=True).note_skipped()  # This adds them to `skipped`.
         snapshots = skipped()
         return skipped_text(context, snapshots) if snapshots else ""
 

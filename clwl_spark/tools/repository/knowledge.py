@@ -40,9 +40,8 @@ def describe_where_stopped(owner: str, path: Mapping[str, bool | None], observer
     having = sorted(name for name, knows in path.items() if knows)
     lacking = sorted(name for name, knows in path.items() if knows is False)
     if not having and not lacking:
-        views, whose = ("view", "its") if len(path) == 1 else ("views", "their")
-        names = _join_names(sorted(path))
-        return f"the lake has no {views} from {names}: ingest {whose} DISPLAY output"
+        views = f"{plural(len(path), 'view')} from {_join_names(sorted(path))}"
+        return f"the lake has no {views}: ingest {plural(len(path), 'its', 'their')} DISPLAY output"
     if not having:
         return f"between {owner} and the full repositories: {_lack_it(lacking)}"
     if lacking:

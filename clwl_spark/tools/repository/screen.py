@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
+from operator import itemgetter
 from typing import Final
 
 from rich.console import Group, RenderableType
@@ -79,7 +80,8 @@ def render_simulation(cluster: Cluster, views: Sequence[Knowledge]) -> Renderabl
         headings = "kind, name, queue manager, source, published, expires"
         parts += _table(headings, knowledge.known, _simulated_row)
         headings = "not known, name, queue manager, why, where to check"
-        parts += _table(headings, knowledge.missing, _simulated_missing_row)
+        cells = itemgetter("kind", "name", "qmgr", "text", "stopped")
+        parts += _table(headings, knowledge.missing, cells)
         headings = "out of date, name, queue manager, change, age"
         parts += _table(headings, knowledge.stale, _simulated_stale_row)
         parts += [Text(row["text"], style="yellow") for row in knowledge.overdue[:MAX_TABLE_ROWS]]
@@ -171,10 +173,6 @@ def _stale_row(row: Row) -> tuple[str, ...]:
 def _simulated_row(row: Row) -> tuple[str, ...]:
     how = str(row["how"]).lower().replace("_", " ")
     return row["kind"], row["name"], row["qmgr"], how, row["published"], row["expires"] or "-"
-
-
-def _simulated_missing_row(row: Row) -> tuple[str, ...]:
-    return row["kind"], row["name"], row["qmgr"], row["text"], row["stopped"]
 
 
 def _simulated_stale_row(row: Row) -> tuple[str, ...]:

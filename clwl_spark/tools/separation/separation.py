@@ -35,6 +35,7 @@ from clwl_spark.mq.algorithm.transmit import (
     current_xmitq,
     xmitq_after_next_start,
 )
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType, Via
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import MAX_HOPS, Hop, Put
@@ -694,7 +695,7 @@ def _collect_neighbours(
     # The sort key also removes the `queues` column, which is needed only for this order.
     rows.sort(key=lambda row: (-row.pop(QUEUES), row[c.QUEUE]))
     listed = {row[c.QUEUE] for row in rows}
-    missing = [queue for queue in question.objects if queue not in listed]
+    missing = other_than(question.objects, *listed)
     # If the limit cut the list, a missing queue may simply not have fitted.
     if missing and len(rows) < question.limit:
         existing = sorted(row[c.QUEUE] for row in possible.scope.kinds.select(c.QUEUE).collect())

@@ -11,6 +11,7 @@ from clwl_spark.cli.base.options import Options, TextParts, flag
 from clwl_spark.cli.base.runner import Common, execute, load_settings, open_screen, print_result
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import jms
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import without_nulls
 
 if TYPE_CHECKING:
@@ -259,10 +260,9 @@ def _member_entries(members: Sequence[str], entries: Entries) -> list[Entries]:
     from clwl_spark.tools.share_queue.group import SharingGroupError
 
     by_name = {str(member.get("name")): member for member in entries[_MEMBERS]}
-    unknown = next((name for name in by_name if name not in members), None)
-    if unknown is not None:
+    if unknown := other_than(by_name, *members):
         raise SharingGroupError(
-            f"{unknown} is not a member of queue-sharing group {entries['name']} "
+            f"{unknown[0]} is not a member of queue-sharing group {entries['name']} "
             f"({', '.join(members)}); remove it or correct the name"
         )
     return [by_name.get(name, {"name": name}) for name in members]

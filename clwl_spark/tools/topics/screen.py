@@ -59,7 +59,7 @@ def render_topics(design: TopicDesign) -> RenderableType:
 def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
     cells = [
         (
-            _with_zos_code(row[CODE]),
+            f"{row[CODE]} (CSQX{row[CODE].removeprefix('AMQ9')}I)",
             row[c.CLUSTER],
             row[c.TOPIC],
             row[c.QMGR],
@@ -68,10 +68,6 @@ def _conflicts_table(rows: Sequence[dict[str, Any]]) -> Listing:
         for row in rows
     ]
     return Listing(("message", "cluster", "topic", "queue manager", "attribute"), cells)
-
-
-def _with_zos_code(code: str) -> str:
-    return f"{code} (CSQX{code.removeprefix('AMQ9')}I)"
 
 
 def _topics_table(topics: Sequence[TopicCost]) -> Listing:

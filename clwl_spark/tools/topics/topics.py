@@ -32,6 +32,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import (
     ClusterRoute,
     ProxySub,
@@ -95,7 +96,7 @@ def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
         c.ALTERED: "",
         **dict.fromkeys(SCOPES.values(), AS_PARENT),
     }
-    columns = [column for column in topics.columns if column not in (*key, c.OBSERVER, c.SOURCE)]
+    columns = other_than(topics.columns, *key, c.OBSERVER, c.SOURCE)
     # The owner's own definition has DEFAULT_OBSERVER, which this order puts first.
     best = greatest_by(F.struct(*columns), F.col(c.OBSERVER) == DEFAULT_OBSERVER, c.OBSERVER)
     shared = topics.where(F.col(c.CLUSTER) != "")

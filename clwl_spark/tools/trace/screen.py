@@ -49,21 +49,13 @@ def trace_headline(trace: Trace) -> str:
     return text
 
 
-def _subscribing_qmgrs(trace: Trace) -> set[str]:
-    # MQ sends a copy to another queue manager only if that one has a subscriber, even if the
-    # snapshot does not list it. A copy that stays on its queue manager proves no such thing.
-    sent_to = {
-        ending.qmgr
-        for hop in trace.hops
-        for ending, _ in hop.endings
-        if _is_remote_copy(ending, hop)
-    }
-    return sent_to | {subscription.qmgr for subscription in trace.subscriptions}
-
-
 def _ends_text(trace: Trace) -> str:
     queues = {(ending.qmgr, ending.object_name) for ending in trace.ends if ending.end == End.QUEUE}
-    qmgrs = _subscribing_qmgrs(trace)
+    qmgrs = {subscription.qmgr for subscription in trace.subscriptions}
+    # MQ sends a copy to another queue manager only if that one has a subscriber, even if the
+    # snapshot does not list it. A copy that stays on its queue manager proves no such thing.
+    for hop in trace.hops:
+        qmgrs |= {ending.qmgr for ending, _ in hop.endings if _is_remote_copy(ending, hop)}
     parts = []
     # For a plain put, even "no final queues" is worth saying. For a publication, it is normal.
     if queues or not _is_published(trace):

@@ -74,7 +74,13 @@ def examine_hops(
     for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS):
         snapshot.lookup(table, c.QMGR, (hop.place.qmgr for hop in hops))
     puts = _planned_puts(snapshot, hops)
-    causes = _failure_causes(hops, puts)
+    causes: dict[RouteEnd, list[Finding]] = {}
+    for hop, put in zip(hops, puts, strict=True):
+        for ending, _ in hop.endings:
+            # If several hops have the same ending, the first explains it.
+            if ending.reason and ending not in causes:
+                failures = put_failures(put)
+                causes[ending] = [cause for cause in failures if cause.reason == ending.reason]
     notes, warnings = collect_caveats(puts)
     for subscription in subscriptions:
         caveats = snapshot.caveats.get(subscription.qmgr, ())
@@ -88,23 +94,6 @@ def examine_hops(
     readers = readers_at(snapshot, queues)
     notes += reader_notes(snapshot, readers)
     return TraceFindings(causes, notes, [*warnings, *reader_warnings(readers)], readers)
-
-
-def _failure_causes(
-    hops: Sequence[Hop], puts: Sequence[PlannedPut]
-) -> dict[RouteEnd, list[Finding]]:
-    """Return the findings that explain each ending that has a reason code.
-
-    `puts` has the planned put of each hop. If several hops have the same ending, the first is used.
-    """
-    causes: dict[RouteEnd, list[Finding]] = {}
-    for hop, put in zip(hops, puts, strict=True):
-        for ending, _ in hop.endings:
-            if not ending.reason:
-                continue
-            failures = [failure for failure in put_failures(put) if failure.reason == ending.reason]
-            causes.setdefault(ending, failures)
-    return causes
 
 
 def _planned_puts(snapshot: Snapshot, hops: Sequence[Hop]) -> list[PlannedPut]:

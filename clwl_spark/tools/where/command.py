@@ -63,14 +63,12 @@ class WhereResult:
 def run(context: Context, options: WhereOptions) -> WhereResult:
     """Locate a routed message: its route, its transmission queue and whether it was sent."""
     from clwl_spark.snapshots.catalog import snapshot_catalog
-    from clwl_spark.tables import SNAPSHOTS
     from clwl_spark.tools.where.message_ends import with_ends
     from clwl_spark.tools.where.where import locate_messages
 
     lake = context.lake
     found = locate_messages(lake, options.query(context.zone), context.rule_set())
-    if lake.exists(SNAPSHOTS.name):
-        snapshot_catalog(lake).note_skipped(until=options.query(context.zone).at)
+    snapshot_catalog(lake, or_empty=True).note_skipped(until=options.query(context.zone).at)
     return WhereResult([with_ends(lake, message) for message in found])
 
 

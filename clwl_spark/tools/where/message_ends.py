@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 )
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.plurals import plural
 from clwl_spark.mq.vocabulary import Disposition, reason_text
 from clwl_spark.routing.paths.model import Ending, rank_endings
 from clwl_spark.rows import Row
@@ -56,7 +57,7 @@ def with_ends(lake: Lake, message: Row) -> Row:
     if ends:
         message |= _agreeing_with(ends, message)
     if delay is not None and message["state"] != MessageState.NOT_PUT_YET:
-        subject = "It" if len(ends) == 1 else "A copy"
+        subject = plural(len(ends), "It", "A copy")
         verb = "will arrive" if message["state"] == MessageState.WAITS else "arrived"
         message["summary"] += f" {subject} {verb} late, by up to {format_seconds(delay)}."
     return message
@@ -132,7 +133,7 @@ def _summary(ends: Sequence[EndingCount]) -> str:
     if len(ends) > _MAX_NAMED_COPIES:
         clauses.append(f"and {len(ends) - _MAX_NAMED_COPIES:,} more")
     copies = round(sum(end.messages for end in ends))
-    return f"{'Its copy' if copies == 1 else f'Its {copies:,} copies'}: {'; '.join(clauses)}."
+    return f"Its {plural(copies, 'copy', f'{copies:,} copies')}: {'; '.join(clauses)}."
 
 
 def _describe(ending: Ending) -> str:

@@ -28,9 +28,16 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
         parts.append(Text(f"  {', '.join(values)}"))
     if message.get(c.RECORDED_ROUTE):
         parts.append(_recorded_route_line(message))
+    # At a topic host, a publication's object queue manager is the one that sent it.
+    word = "from" if message["object_type"] == ObjectType.TOPIC else "on"
     for hop in message["hops"]:
-        parts.append(_hop_heading(hop, message["object_type"]))
-        parts += _hop_details(hop)
+        at = f" {word} {hop['object_qmgr']}" if hop["object_qmgr"] else ""
+        parts.append(Text(f"  {hop['hop']}  {hop['qmgr']}  {hop['object_name']}{at}: {hop['way']}"))
+        parts.append(Text(f"     {hop['state']}: {hop['why']}", style="dim"))
+        parts += [Text(f"     {line}") for line in _candidate_lines(hop.get("candidates", ()))]
+        parts += [Text(f"     fix: {cause['fix']}") for cause in hop["causes"]]
+        parts += [Text(f"     {remark}", style="dim") for remark in hop["notes"]]
+        parts += [Text(f"     warning: {warning}", style="yellow") for warning in hop["warnings"]]
     return Group(*parts, *_ending_lines(message))
 
 
@@ -47,23 +54,6 @@ def _recorded_step_text(step: Mapping[str, Any]) -> str:
     if step[c.QMGR] == step[c.DEST_QMGR]:
         return f"put locally on {step[c.QMGR]}"
     return f"{step[c.QMGR]} to {step[c.DEST_QMGR]}"
-
-
-def _hop_heading(hop: Mapping[str, Any], object_type: str) -> Text:
-    target = hop["object_name"]
-    if hop["object_qmgr"]:
-        # At a topic host, a publication's object queue manager is the one that sent it.
-        word = "from" if object_type == ObjectType.TOPIC else "on"
-        target = f"{target} {word} {hop['object_qmgr']}"
-    return Text(f"  {hop['hop']}  {hop['qmgr']}  {target}: {hop['way']}")
-
-
-def _hop_details(hop: Mapping[str, Any]) -> Iterator[Text]:
-    yield Text(f"     {hop['state']}: {hop['why']}", style="dim")
-    yield from (Text(f"     {line}") for line in _candidate_lines(hop.get("candidates", ())))
-    yield from (Text(f"     fix: {cause['fix']}") for cause in hop["causes"])
-    yield from (Text(f"     {remark}", style="dim") for remark in hop["notes"])
-    yield from (Text(f"     warning: {warning}", style="yellow") for warning in hop["warnings"])
 
 
 def _ending_lines(message: Mapping[str, Any]) -> Iterator[Text]:

@@ -141,13 +141,20 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
     With --start-at, simulate one channel's switch to its new transmission queue instead, and store
     and return the result.
     """
+    from clwl_spark.snapshots.views import UnknownQueueManagerError
     from clwl_spark.tools.xmitq.associations import read_associations, shared_xmitq_warnings
     from clwl_spark.tools.xmitq.switch import describe_switch, simulate_switch
 
     snapshot_id = context.snapshot(options.snapshot)
     channels = read_associations(context.lake, options.qmgr, snapshot_id)
     if options.channel is not None:
-        channels = _select_channel(channels, options, snapshot_id)
+        names = sorted({association.channel for association in channels})
+        if options.channel not in names:
+            raise UnknownQueueManagerError(
+                f"{options.qmgr} has no cluster-sender channel '{options.channel}' in snapshot "
+                f"{snapshot_id}; choose one of its channels ({', '.join(names[:8]) or 'none'})"
+            )
+        channels = [sender for sender in channels if sender.channel == options.channel]
     if options.start_at is None:
         return XmitqResult(options.qmgr, snapshot_id, channels)
     pending = next((x for x in channels if x.pending), None)
@@ -166,21 +173,6 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
     return SwitchResult(
         summary, [*steps, *shared_xmitq_warnings([(pending.channel, pending.beside)])]
     )
-
-
-def _select_channel(
-    channels: list[Association], options: XmitqOptions, snapshot_id: str
-) -> list[Association]:
-    from clwl_spark.snapshots.views import UnknownQueueManagerError
-
-    matching = [x for x in channels if x.channel == options.channel]
-    if not matching:
-        names = ", ".join(sorted({x.channel for x in channels})[:8]) or "none"
-        raise UnknownQueueManagerError(
-            f"{options.qmgr} has no cluster-sender channel '{options.channel}' in snapshot "
-            f"{snapshot_id}; choose one of its channels ({names})"
-        )
-    return matching
 
 
 def _switch_request(

@@ -302,7 +302,14 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
     # Without grouping columns, all messages go to one task. There are no totals if there are none.
     with persisted(apply_in_arrow(messages, [], worker, BLOCK_SCHEMA)) as blocks:
         (figures,) = block_totals(blocks) or [_metrics_without_messages(request)]
-        note = _backlog_note(lake, stop, waits, figures[WAITING])
+        note = None
+        if not waits.is_known:
+            snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
+            note = no_backlog_note(
+                stop, snapshot_id, "the switch moves only messages that are put later"
+            )
+        elif missing := waits.missing(figures[WAITING]):
+            note = missing_backlog_note(stop, missing, figures[WAITING])
         summary = SwitchSummary(switch_id, request, figures, waits, note)
         lake.append(SWITCHED_MESSAGES.name, block_rows(blocks, SWITCHED_MESSAGES))
         row = tuple(pick(summary.switches_row(), SWITCHES.names).values())
@@ -319,20 +326,6 @@ def _stop_event(request: SwitchRequest) -> ChannelEvent:
         request.since,
         request.backlog,
     )
-
-
-def _backlog_note(lake: Lake, stop: ChannelEvent, waits: WaitingFilter, waiting: int) -> str | None:
-    """Return a warning if an xmitq switch has no backlog or the lake lacks part of it.
-
-    `waits` selects the unsent messages, and `waiting` is how many of them the lake has.
-    """
-    if not waits.is_known:
-        snapshot_id = str(snapshot_catalog(lake).in_force(stop.at))
-        return no_backlog_note(
-            stop, snapshot_id, "the switch moves only messages that are put later"
-        )
-    missing = waits.missing(waiting)
-    return missing_backlog_note(stop, missing, waiting) if missing else None
 
 
 def _messages_to_switch(
