@@ -85,7 +85,9 @@ class SessionPlan:
         A session that is started here stops when the `with` block ends.
         """
         log_engine_choice(self.choice)
-        tuning = _session_settings(self.choice, self.settings, self.tables)
+        tuning = _session_settings(
+            _count_traffic_rows(self.choice, self.settings, self.tables), self.tables
+        )
         with session_for(self.choice, self.settings, app_name, tuning) as spark:
             has_lake = self.settings.lake or self.settings.catalog
             lake = (
@@ -241,19 +243,26 @@ def check_lake_location(settings: Settings, needs: str | None = None) -> None:
         raise MissingLakeError(needs, f"lake {settings.lake}")
 
 
-def _session_settings(
+def _count_traffic_rows(
     choice: EngineChoice, settings: Settings, tables: TableAccess
-) -> Mapping[str, str]:
+) -> EngineChoice:
+    """Return the engine choice with a row estimate that includes messages, to tune Spark by.
+
+    It changes only on Spark, for commands that route, maintain or scan messages. They process those
+    in batches, so the tables that they declare in `reads` omit them.
+    """
+    meets_traffic = not tables.reads or tables.routes or tables.scans_messages
+    if choice.engine is Engine.EMBEDDED or choice.rows is None or not meets_traffic:
+        return choice
+    return replace(choice, rows=count_logged_rows(settings, ROUTED))
+
+
+def _session_settings(choice: EngineChoice, tables: TableAccess) -> Mapping[str, str]:
     """Return the Spark configuration that suits a command's tables and number of rows.
 
     Rows in a catalog or an object store are not counted. A query on snapshots is mostly planning
     there too, but keeps the memory and generated code that many rows would need.
     """
-    # A command that routes, maintains or scans messages does so in batches, so `reads` omits them.
-    meets_traffic = not tables.reads or tables.routes or tables.scans_messages
-    if choice.engine is not Engine.EMBEDDED and choice.rows is not None and meets_traffic:
-        choice = replace(choice, rows=count_logged_rows(settings, ROUTED))
-
     if reads_little(choice) and not tables.is_much:
         return SMALL_WORK
     queries_outcomes = tables.needs == OUTCOMES.name and not tables.writes

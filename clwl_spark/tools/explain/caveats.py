@@ -270,7 +270,20 @@ def _check_sender_repositories(put: PlannedPut) -> Iterator[Finding]:
 
 
 def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
-    for host, cluster in _hosts_to_check(put):
+    hosts = {(route[c.DEST_QMGR], route[c.CHANNEL_CLUSTER]) for route in _remote_routes(put)}
+    if not 0 < len(hosts) <= _MAX_HOSTS:
+        return
+    if any(put.index.held(table.name) is None for table in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
+        return  # It would take several queries per host.
+
+    # A host that appears in the sender's own view of the cluster has evidently joined it.
+    names = [host for host, _ in hosts]
+    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, names, observer=put.qmgr)
+    hosts -= {(row[c.QMGR], row[c.CLUSTER]) for row in seen}
+
+    # Fetch the statuses of all remaining hosts at once, before they are checked one by one.
+    put.index.lookup(CHANNEL_STATUS, c.QMGR, (host for host, _ in hosts))
+    for host, cluster in sorted(hosts):
         problem = repository_problem(put.index, host, cluster)
         # `may_have_joined` means that the host's channels may have worked earlier.
         if problem is not None and not problem.may_have_joined:
@@ -280,26 +293,6 @@ def _check_host_repositories(put: PlannedPut) -> Iterator[Finding]:
                 f"{problem.evidence}. In that case {put.qmgr} does not know its objects",
                 is_warning=True,
             )
-
-
-def _hosts_to_check(put: PlannedPut) -> list[tuple[str, str]]:
-    """Return the (host, cluster) pairs of a put's routes whose repository channels need a check.
-
-    A host that is known to have joined its cluster is left out. The list is empty if checking would
-    take too long, so the put then gets no such warning.
-    """
-    hosts = {(route[c.DEST_QMGR], route[c.CHANNEL_CLUSTER]) for route in _remote_routes(put)}
-    if not 0 < len(hosts) <= _MAX_HOSTS:
-        return []
-    if any(put.index.held(table.name) is None for table in (CLUSTER_CHANNELS, CHANNEL_STATUS)):
-        return []  # It would take several queries per host.
-    # A host that appears in the sender's own view of the cluster has evidently joined it.
-    names = [host for host, _ in hosts]
-    seen = put.index.lookup(CLUSTER_CHANNELS, c.QMGR, names, observer=put.qmgr)
-    hosts -= {(row[c.QMGR], row[c.CLUSTER]) for row in seen}
-    # Fetch the statuses of all remaining hosts at once, before they are checked one by one.
-    put.index.lookup(CHANNEL_STATUS, c.QMGR, (host for host, _ in hosts))
-    return sorted(hosts)
 
 
 def _check_channel_status(put: PlannedPut) -> Iterator[Finding]:

@@ -404,7 +404,11 @@ def _why_sent(lake: Lake, outcome: Row, channel: str, history: Sequence[Row]) ->
     probe = ChannelEvent(outcome[c.QMGR], channel, _PROBE_STATUS, probe_at)
     (waits,) = waiting_filters(lake, [probe])
     if not waits.is_known:  # The status shows neither a backlog nor a channel that is down.
-        return _channel_is_up_text(probe, latest.snapshot_id, history)
+        if history:
+            was = "waited for" if _stayed_at_last_stop(history) else "was moved to"
+            return f"The message {was} {channel}. That channel is up, so the message has been sent."
+        note = no_backlog_note(probe, latest.snapshot_id, "this message has been sent")
+        return f"The message was sent over {channel}. {note} (see `clwl reallocate`)."
     # The lake's backlogs lack a message that only a simulated stop has moved there.
     if channel != outcome[c.CHANNEL] or _is_in_backlog(lake, outcome, probe.sender, waits):
         return None
@@ -418,16 +422,6 @@ def _micros(time: datetime) -> int:
 
 def _stayed_at_last_stop(history: Sequence[Row]) -> bool:
     return bool(history) and history[-1][OUTCOME] != Reallocation.MOVED.value
-
-
-def _channel_is_up_text(probe: ChannelEvent, snapshot_id: str, history: Sequence[Row]) -> str:
-    if history:
-        was = "waited for" if _stayed_at_last_stop(history) else "was moved to"
-        return (
-            f"The message {was} {probe.channel}. That channel is up, so the message has been sent."
-        )
-    note = no_backlog_note(probe, snapshot_id, "this message has been sent")
-    return f"The message was sent over {probe.channel}. {note} (see `clwl reallocate`)."
 
 
 def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilter) -> bool:

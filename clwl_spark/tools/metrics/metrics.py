@@ -557,16 +557,13 @@ def _gate_metrics(lake: Lake) -> list[LakeMetric]:
     ]
 
 
-def _counter(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:
-    return LakeMetric(name, description, _unit_from_name(name), grows=True, samples=tuple(samples))
-
-
 def _gauge(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:
-    return LakeMetric(name, description, _unit_from_name(name), grows=False, samples=tuple(samples))
+    unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
+    return LakeMetric(name, description, unit, grows=False, samples=tuple(samples))
 
 
-def _unit_from_name(name: str) -> str:
-    return next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
+def _counter(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:
+    return replace(_gauge(name, description, samples), grows=True)
 
 
 def _epoch(time: datetime | None) -> float | None:

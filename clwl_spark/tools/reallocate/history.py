@@ -140,11 +140,8 @@ def _applied_by_own_puts(
 
     run_snapshots = [set(known.names) for known in known_snapshots(lake)]
     for qmgr, used in used_by_qmgr.items():
-        # The used snapshots that no run knew are treated as one more run.
-        for group in (*(used & run for run in run_snapshots), used.difference(*run_snapshots)):
-            # The newest is enough, because it also applies the resets of its run's earlier ones.
-            for snapshot_id in among(order, group)[-1:]:
-                yield qmgr, _applied_by_routing(snapshot_id, order, run_snapshots)
+        for snapshot_id in _latest_per_run(used, order, run_snapshots):
+            yield qmgr, _applied_by_routing(snapshot_id, order, run_snapshots)
 
 
 def _applied_by_forwarding(lake: Lake, qmgrs: Sequence[str]) -> Iterator[tuple[str, set[str]]]:
@@ -160,6 +157,23 @@ def _applied_by_forwarding(lake: Lake, qmgrs: Sequence[str]) -> Iterator[tuple[s
             yield qmgr, set(state.brought)
 
 
+def _latest_per_run(
+    used: set[str], order: Sequence[str], run_snapshots: Sequence[set[str]]
+) -> set[str]:
+    """Return the newest snapshot that a queue manager `used` in each run of `clwl route`.
+
+    Only these need to be examined, because using a snapshot also applies the resets of the earlier
+    ones that its run knew. `run_snapshots` has the set of snapshots that each run knew. The used
+    snapshots that are in none of these sets are treated as one more run.
+    """
+    groups = [*(used & run for run in run_snapshots), used.difference(*run_snapshots)]
+    latest = set()
+    for group in groups:
+        in_order = among(order, group)
+        latest.update(in_order[-1:])
+    return latest
+
+
 def _applied_by_routing(
     snapshot_id: str, order: Sequence[str], run_snapshots: Sequence[set[str]]
 ) -> set[str]:
@@ -172,6 +186,8 @@ def _applied_by_routing(
     A snapshot that was inserted later counts as applied if any run knew both. The tables do not
     show which queue managers put messages in that run, so all are assumed to have done so.
     """
+    if snapshot_id not in order:
+        return set()
     up_to_snapshot = set(order[: order.index(snapshot_id) + 1])
     known_to_its_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
     # If no run lists this snapshot, all earlier ones are assumed to have been known.

@@ -274,7 +274,13 @@ def _summary(event: LakeEvent, totals: Mapping[str, Row]) -> EventSummary:
 
 def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
     """Write reallocation results to the lake, marking their stops RUNNING first and DONE last."""
-    _delete_earlier_results(lake, {summary.event.what.qmgr for summary in done})
+    qmgrs = sorted({summary.event.what.qmgr for summary in done})
+    earlier = lake.in_memory(REALLOCATION_EVENTS.name, c.QMGR, qmgrs, names=[EVENT_ID])
+    if earlier.num_rows:
+        # The events go last, so that the next run still finds the rows that a kill has left.
+        for stored in (REALLOCATIONS, REALLOCATION_CHOICES, REALLOCATION_EVENTS):
+            lake.delete(stored.name, EVENT_ID, *earlier[EVENT_ID].to_pylist())
+
     lake.append(REALLOCATION_EVENTS.name, _event_rows(lake, done, Progress.RUNNING))
     lake.append(REALLOCATIONS.name, block_rows(blocks, REALLOCATIONS))
     chosen = [
@@ -286,16 +292,6 @@ def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) 
         table = REALLOCATION_CHOICES.name
         lake.append(table, pa.Table.from_pylist(chosen, lake.arrow_schema(table)))
     lake.merge(REALLOCATION_EVENTS.name, _event_rows(lake, done, Progress.DONE))
-
-
-def _delete_earlier_results(lake: Lake, qmgrs: set[str]) -> None:
-    events = lake.in_memory(REALLOCATION_EVENTS.name, c.QMGR, sorted(qmgrs), names=[EVENT_ID])
-    event_ids = events[EVENT_ID].to_pylist()
-    if not event_ids:
-        return
-    # The events go last, so that the next run still finds the rows that a kill has left.
-    for table in (REALLOCATIONS, REALLOCATION_CHOICES, REALLOCATION_EVENTS):
-        lake.delete(table.name, EVENT_ID, *event_ids)
 
 
 def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: Progress) -> pa.Table:

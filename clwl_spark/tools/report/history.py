@@ -131,22 +131,16 @@ class History:
             return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
         if any(cause.finding.verdict == Verdict.UNKNOWN for cause in self.causes):
             return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
-        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), self._current_doubts())
 
-    def _current_doubts(self) -> list[Doubt]:
-        """Return the doubts that still matter for the verdict on the present.
-
-        These are the doubts about the last day of puts, since a day without a doubt supersedes
-        earlier ones. Doubts about rejected puts are kept whatever their age.
-        """
+        # A day without a doubt supersedes earlier doubts, except those about rejected puts.
         last_put = self.routed.period.last_put
         day_before = from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
-        last_day = TimeSpan(day_before)
-        return [
+        doubts = [
             doubt
             for doubt in self.doubts
-            if doubt.span.overlaps(last_day) or doubt.kind == DoubtKind.REJECTED_PUTS
+            if doubt.span.overlaps(TimeSpan(day_before)) or doubt.kind == DoubtKind.REJECTED_PUTS
         ]
+        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), doubts)
 
     def flow_map(
         self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES

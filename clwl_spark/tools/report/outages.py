@@ -42,7 +42,16 @@ def read_outages(counts: Counts) -> list[Row]:
     frames = {"counted_held": held.unionByName(earlier) if earlier else held}
     with open_views_over(lake, ["outages", "backlogs"], frames) as views:
         outages, changes = (_json_rows(views.query(query)) for query in _QUERIES)
-        carried = _sum_earlier(views.query(_WAITS), lake.span) if earlier else {}
+        carried = {}
+        if earlier:
+            waits = views.query(_WAITS).where(F.col("first_put") < F.lit(lake.span.since))
+            sums = waits.groupBy("outage", "outage_start").agg(
+                F.sum("messages").alias("earlier_messages"),
+                F.min("first_put").alias("earlier_from"),
+            )
+            carried = {
+                (row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)
+            }
     for outage in outages:
         none = {"earlier_messages": 0, "earlier_from": None}
         outage.update(carried.get((outage["outage"], outage["started_at"]), none))
@@ -66,16 +75,6 @@ def _waiting_at_start(lake: Lake) -> DataFrame | None:
     waits = before.read(HELD_PATHS.name).where(held_until() >= to_epoch_micros(since))
     waiting = held_counts(before).join(waits.select(HELD_PATH_ID), HELD_PATH_ID, "left_semi")
     return None if waiting.isEmpty() else waiting
-
-
-def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Row]:
-    by_outage = waits.where(F.col("first_put") < F.lit(period.since)).groupBy(
-        "outage", "outage_start"
-    )
-    sums = by_outage.agg(
-        F.sum("messages").alias("earlier_messages"), F.min("first_put").alias("earlier_from")
-    )
-    return {(row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)}
 
 
 def _json_rows(frame: DataFrame) -> list[Row]:

@@ -93,9 +93,19 @@ def _all_findings(data: ReportData) -> Iterator[Finding]:
     for failure in data.failed_choices or data.failures.rows:
         yield of_record(_failed_puts_finding, failure)
     for error, messages in data.failures.rejected.items():
-        yield _rejected_messages_finding(error, messages)
+        why = why_rejected(error)
+        name = display_name(error)
+        text = f"{counted(messages, 'message was', 'messages were')} rejected with {name}"
+        yield _surprise(
+            SurpriseKind.REJECTED, name, messages, f"{text}: {why}." if why else f"{text}."
+        )
     for qmgr, messages in data.failures.out_of_order.items():
-        yield _out_of_order_finding(qmgr, messages)
+        text = (
+            f"{counted(messages, 'outcome')} on {display_name(qmgr)} arrived out of order. "
+            "A higher put_seq had already been routed, so the predicted destination may differ "
+            "from the real one."
+        )
+        yield _surprise(SurpriseKind.LATE, display_name(qmgr), messages, text)
     for deviation in data.deviations:
         yield _with_via_option(_deviation_finding(deviation), deviation, data)
     yield from map(_moved_finding, data.moves)
@@ -161,29 +171,6 @@ _REJECTED: Final[Mapping[str, str]] = {
 
 def why_rejected(error: str) -> str:
     return _REJECTED.get(error, "")
-
-
-def _rejected_messages_finding(error: str, messages: int) -> Finding:
-    why = why_rejected(error)
-    subject = counted(messages, "message was", "messages were")
-    sentence = f"{subject} rejected with {display_name(error)}"
-    return _surprise(
-        SurpriseKind.REJECTED,
-        display_name(error),
-        messages,
-        f"{sentence}: {why}." if why else f"{sentence}.",
-    )
-
-
-def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
-    return _surprise(
-        SurpriseKind.LATE,
-        display_name(qmgr),
-        messages,
-        f"{counted(messages, 'outcome')} on {display_name(qmgr)} arrived out of order. "
-        "A higher put_seq had already been routed, so the predicted destination may differ from "
-        "the real one.",
-    )
 
 
 def _deviation_finding(deviation: Deviation) -> Finding:

@@ -256,11 +256,13 @@ def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> No
     # A queue manager's record needs no subscription if it is broadcast anyway, or if this node
     # subscribes to none of its objects. A queue or topic needs none if its owner is already known.
     if record.key.kind is RecordKind.QMGR:
-        needs_no_subscription = (
-            _is_full_repository(record)
-            or node.knows_topics()
-            or not _subscribes_to_objects_of(node, record)
+        uses_its_objects = any(
+            key.kind is not RecordKind.QMGR and Interest(key.kind, key.name) in node.subscriptions
+            for key in node.cache
+            if key.owner == record.key.owner
         )
+        is_broadcast = _is_full_repository(record) or node.knows_topics()
+        needs_no_subscription = is_broadcast or not uses_its_objects
     else:
         needs_no_subscription = any(
             key.kind is RecordKind.QMGR and key.owner == record.key.owner
@@ -269,15 +271,6 @@ def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> No
     interest = Interest(RecordKind.QMGR, record.qmgr)
     if not needs_no_subscription and interest not in node.subscriptions:
         _subscribe(cluster, node, interest)
-
-
-def _subscribes_to_objects_of(node: Node, owner: CacheRecord) -> bool:
-    keys = (
-        key
-        for key in node.cache
-        if key.owner == owner.key.owner and key.kind is not RecordKind.QMGR
-    )
-    return any(Interest(key.kind, key.name) in node.subscriptions for key in keys)
 
 
 def _is_join_or_refresh(record: CacheRecord, cached: CacheRecord | None) -> bool:

@@ -598,30 +598,23 @@ def count_view_mismatches(lake: TableSource, snapshot_id: str) -> list[Row]:
     clusters = shared.select(F.col(c.QMGR).alias(c.OBSERVER), c.CLUSTER).distinct()
     for table, kind, name_column, _ in OBJECT_TABLES:
         objects = lake.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id])
-        counts = _count_mismatches(objects, kind, name_column, clusters)
+        keys = (c.QMGR, name_column, c.CLUSTER)
+        is_defined = F.col(c.OBSERVER) == DEFAULT_OBSERVER
+        defined = objects.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
+        displayed = objects.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
+        seen = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN))
+
+        is_unlike = F.size(_differing_attributes(F.col(_SEEN), F.col(_DEFINED))) > 0
+        compared = seen.join(defined, list(keys), "left")
+        counts = compared.groupBy(c.OBSERVER).agg(
+            F.count_if(F.col(_DEFINED).isNotNull() & is_unlike).alias("differs"),
+            F.count_if(F.col(_DEFINED).isNull()).alias("unknown"),
+        )
+        absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
+        counts = counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
         wrong = counts.where("differs + unknown + absent > 0").orderBy(c.OBSERVER)
         mismatches += [{**row.asDict(), "table": table} for row in wrong.collect()]
     return mismatches
-
-
-def _count_mismatches(
-    objects: DataFrame, kind: RecordKind, name_column: str, clusters: DataFrame
-) -> DataFrame:
-    """Return each observer's `differs`, `unknown` and `absent` for one table of objects."""
-    keys = (c.QMGR, name_column, c.CLUSTER)
-    is_defined = F.col(c.OBSERVER) == DEFAULT_OBSERVER
-    defined = objects.where(is_defined).select(*keys, _attribute_map(kind).alias(_DEFINED))
-    displayed = objects.where(~is_defined & (F.col(c.OBSERVER) != F.col(c.QMGR)))
-    seen = displayed.select(c.OBSERVER, *keys, _attribute_map(kind).alias(_SEEN))
-
-    is_unlike = F.size(_differing_attributes(F.col(_SEEN), F.col(_DEFINED))) > 0
-    compared = seen.join(defined, list(keys), "left")
-    counts = compared.groupBy(c.OBSERVER).agg(
-        F.count_if(F.col(_DEFINED).isNotNull() & is_unlike).alias("differs"),
-        F.count_if(F.col(_DEFINED).isNull()).alias("unknown"),
-    )
-    absent = _count_absent(displayed.select(c.OBSERVER, *keys), defined.select(*keys), clusters)
-    return counts.join(absent, c.OBSERVER, "left").fillna({"absent": 0})
 
 
 def _count_absent(displayed: DataFrame, defined: DataFrame, clusters: DataFrame) -> DataFrame:

@@ -642,7 +642,15 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
         rows += _merge_stored_hops(lake, rows)
     by_hop = group_by(sorted(rows, key=itemgetter(HOP)), itemgetter(HOP))
     put = by_hop[1][0]
-    hops = _follow_hops(locator, by_hop)
+
+    # Locate it hop by hop, on only those legs that the hop before them leads to.
+    latest = [locator.locate(1, leg) for leg in by_hop.pop(1)]
+    hops = list(latest)
+    for number, later_legs in by_hop.items():
+        reached = [leg for leg in later_legs if _is_reached_from(leg, latest, _IN_TRANSIT)]
+        latest = [locator.locate(number, leg, latest) for leg in reached]
+        hops += latest
+
     record = _value_of(lake, MESSAGES, c.RECORDED_ROUTE, put)
     recorded = [hop._asdict() for hop in parse_record(record or "")]
     states = among(_STATES_BY_URGENCY, {hop.state for hop in hops})
@@ -656,20 +664,6 @@ def _message_document(locator: "_HopLocator", legs: Sequence[Row]) -> Row:
         "differs_from_record": _differs_from_record(hops, recorded),
         "hops": [_hop_document(hop) for hop in hops],
     }
-
-
-def _follow_hops(
-    locator: "_HopLocator", legs_by_hop: Mapping[int, Sequence[Row]]
-) -> list[MessageHop]:
-    """Locate a message hop by hop, on only those legs that the hop before them leads to."""
-    later_legs = dict(legs_by_hop)
-    latest = [locator.locate(1, leg) for leg in later_legs.pop(1)]
-    hops = list(latest)
-    for number, legs in later_legs.items():
-        reached = [leg for leg in legs if _is_reached_from(leg, latest, _IN_TRANSIT)]
-        latest = [locator.locate(number, leg, latest) for leg in reached]
-        hops += latest
-    return hops
 
 
 def _value_of(lake: Lake, table: Table, column: str, put: Row) -> Any:  # noqa: ANN401

@@ -275,17 +275,6 @@ class MessageChannel:
         }
 
 
-def _read_message_channels(lake: TableSource, qmgr: str, snapshot_id: str) -> list[MessageChannel]:
-    rows = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id]).where(
-        (F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != "")
-    )
-    channels = rows.select(c.CHANNEL, c.CHLTYPE, c.XMITQ, c.CONNAME).collect()
-    return [
-        MessageChannel(channel, chltype, xmitq, conname or "")
-        for channel, chltype, xmitq, conname in sorted(channels)
-    ]
-
-
 def shared_xmitq_warnings(beside: Iterable[tuple[str, Sequence[MessageChannel]]]) -> list[str]:
     """Return a warning for each sender or server channel that uses a cluster-sender's queue.
 
@@ -403,7 +392,12 @@ def read_associations(lake: TableSource, qmgr: str, snapshot_id: str) -> list[As
     queues = _read_xmitq_config(view_key, topology)
     pairs = _cluster_senders(qmgr, view_key, topology)
     current = _current_xmitqs(lake, view_key, topology, queues)
-    others = _read_message_channels(lake, qmgr, snapshot_id)
+    defined = lake.read_or_empty(MESSAGE_CHANNELS.name, c.SNAPSHOT_ID, [snapshot_id])
+    sending = defined.where((F.col(c.QMGR) == qmgr) & (F.col(c.XMITQ) != ""))
+    rows = sorted(sending.select(c.CHANNEL, c.CHLTYPE, c.XMITQ, c.CONNAME).collect())
+    others = [
+        MessageChannel(name, kind, xmitq, conname or "") for name, kind, xmitq, conname in rows
+    ]
     associations = []
     for channel, remote_qmgr in pairs:
         present = current.get((channel, remote_qmgr), _UNKNOWN_XMITQ)
