@@ -97,7 +97,11 @@ def _plan_reroutings(
     The routes are keyed by request_key. They cover the puts of the stop's queue manager that may be
     eligible for reallocation.
     """
-    request_keys = _requests_needing_routes(messages)
+    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
+    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
+    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
+    # The snapshot ID is blank because each stop supplies its own.
+    request_keys = {Request("", *request): key for key, *request in rows}
     reroutings: dict[_Place, dict[int, Rerouting]] = {_place_of(event): {} for event in events}
     wanted = [
         (request, stop)
@@ -110,14 +114,6 @@ def _plan_reroutings(
         by_request_key = reroutings[request.qmgr, stop]
         by_request_key[request_keys[request]] = _rerouting(routes, stop.channel, rules)
     return [(event, reroutings[_place_of(event)]) for event in events]
-
-
-def _requests_needing_routes(messages: DataFrame) -> dict[Request, int]:
-    # INELIGIBLE is a code for why a message cannot move. PLANNED has the codes that need routes.
-    eligible = messages.where(F.col(INELIGIBLE).isin(*PLANNED))
-    rows = eligible.select(REQUEST_KEY, *REQUEST_COLUMNS).distinct().collect()
-    # The snapshot ID is blank because each stop supplies its own.
-    return {Request("", *request): key for key, *request in rows}
 
 
 def _place_of(event: LakeEvent) -> _Place:
@@ -278,7 +274,13 @@ def _summary(event: LakeEvent, totals: Mapping[str, Row]) -> EventSummary:
 
 def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) -> None:
     """Write reallocation results to the lake, marking their stops RUNNING first and DONE last."""
-    _delete_earlier_results(lake, {summary.event.what.qmgr for summary in done})
+    qmgrs = sorted({summary.event.what.qmgr for summary in done})
+    earlier = lake.in_memory(REALLOCATION_EVENTS.name, c.QMGR, qmgrs, names=[EVENT_ID])
+    if earlier.num_rows:
+        # The events go last, so that the next run still finds the rows that a kill has left.
+        for stored in (REALLOCATIONS, REALLOCATION_CHOICES, REALLOCATION_EVENTS):
+            lake.delete(stored.name, EVENT_ID, *earlier[EVENT_ID].to_pylist())
+
     lake.append(REALLOCATION_EVENTS.name, _event_rows(lake, done, Progress.RUNNING))
     lake.append(REALLOCATIONS.name, block_rows(blocks, REALLOCATIONS))
     chosen = [
@@ -290,16 +292,6 @@ def _store_results(lake: Lake, blocks: DataFrame, done: Sequence[EventSummary]) 
         table = REALLOCATION_CHOICES.name
         lake.append(table, pa.Table.from_pylist(chosen, lake.arrow_schema(table)))
     lake.merge(REALLOCATION_EVENTS.name, _event_rows(lake, done, Progress.DONE))
-
-
-def _delete_earlier_results(lake: Lake, qmgrs: set[str]) -> None:
-    events = lake.in_memory(REALLOCATION_EVENTS.name, c.QMGR, sorted(qmgrs), names=[EVENT_ID])
-    event_ids = events[EVENT_ID].to_pylist()
-    if not event_ids:
-        return
-    # The events go last, so that the next run still finds the rows that a kill has left.
-    for table in (REALLOCATIONS, REALLOCATION_CHOICES, REALLOCATION_EVENTS):
-        lake.delete(table.name, EVENT_ID, *event_ids)
 
 
 def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: Progress) -> pa.Table:

@@ -35,7 +35,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import HOP_ENDINGS, ROUTE_PLANS, SNAPSHOTS
+from clwl_spark.tables import HOP_ENDINGS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.hops import COPIES, ENDING_ID, FIRST_PLAN_ID
@@ -157,7 +157,9 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
     completed = complete_hops(read_counts(lake, width))
     collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)
-    by_flow = _flow_query(counts)
+    # Flagging the puts with a doubt needs a join, which is left out if there is no doubt.
+    has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
+    by_flow = _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
     frames = {
         "counted_current": completed.hops,
         HOP_ENDINGS.name: completed.endings(),
@@ -173,7 +175,10 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
         period,
         counts,
         sorted(_as_flow(row) for row in flows),
-        sorted(_as_bar(row) for row in bars),
+        sorted(
+            Bar(RootCause(*cause), progress, start, count)
+            for *cause, progress, start, count in bars
+        ),
         width,
         read_outages(completed.source),
         read_basis(lake, period, read_trust(completed.source, counts)),
@@ -189,19 +194,10 @@ def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
     very many. The latest valid snapshot decides which names are alike, since the failed puts are
     later followed again under it. Without a snapshot, nothing is merged.
     """
-    refs = snapshot_catalog(lake).refs if lake.exists(SNAPSHOTS.name) else ()
+    refs = snapshot_catalog(lake, or_empty=True).refs
     if not refs:
         return to_arrow
     return by_class(Snapshot.of(lake, refs[-1].snapshot_id), rule_set)
-
-
-def _flow_query(counts: DispositionCounts) -> str:
-    """Return the SQL that sums messages by put and ending, and flags the puts that have a doubt.
-
-    The flag needs a join, which is left out if `counts` show no doubt.
-    """
-    has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
-    return _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
 
 
 def _as_flow(row: Sequence[Any]) -> RoutedFlow:
@@ -209,12 +205,6 @@ def _as_flow(row: Sequence[Any]) -> RoutedFlow:
     state, kind, cause_qmgr, cause_object, qmgr, name, object_qmgr, object_type, *ending = row
     cause = RootCause(state, kind, cause_qmgr, cause_object)
     return RoutedFlow(cause, (qmgr, name, object_qmgr, object_type), *ending)
-
-
-def _as_bar(row: Sequence[Any]) -> Bar:
-    """Convert a row of `_BY_TIME`."""
-    *cause, progress, start, messages = row
-    return Bar(RootCause(*cause), progress, start, messages)
 
 
 def _doubted_puts(completed: CompletedHops) -> DataFrame:

@@ -42,7 +42,16 @@ def read_outages(counts: Counts) -> list[Row]:
     frames = {"counted_held": held.unionByName(earlier) if earlier else held}
     with open_views_over(lake, ["outages", "backlogs"], frames) as views:
         outages, changes = (_json_rows(views.query(query)) for query in _QUERIES)
-        carried = _sum_earlier(views.query(_WAITS), lake.span) if earlier else {}
+        carried = {}
+        if earlier:
+            waits = views.query(_WAITS).where(F.col("first_put") < F.lit(lake.span.since))
+            sums = waits.groupBy("outage", "outage_start").agg(
+                F.sum("messages").alias("earlier_messages"),
+                F.min("first_put").alias("earlier_from"),
+            )
+            carried = {
+                (row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)
+            }
     for outage in outages:
         none = {"earlier_messages": 0, "earlier_from": None}
         outage.update(carried.get((outage["outage"], outage["started_at"]), none))
@@ -68,25 +77,11 @@ def _waiting_at_start(lake: Lake) -> DataFrame | None:
     return None if waiting.isEmpty() else waiting
 
 
-def _sum_earlier(waits: DataFrame, period: TimeSpan) -> dict[tuple[str, str], Row]:
-    by_outage = waits.where(F.col("first_put") < F.lit(period.since)).groupBy(
-        "outage", "outage_start"
-    )
-    sums = by_outage.agg(
-        F.sum("messages").alias("earlier_messages"), F.min("first_put").alias("earlier_from")
-    )
-    return {(row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)}
-
-
 def _json_rows(frame: DataFrame) -> list[Row]:
-    return list(map(_as_json, to_arrow(frame).to_pylist()))
-
-
-def _as_json(row: Row) -> Row:
-    return {
-        column: format_timestamp(value) if isinstance(value, datetime) else value
-        for column, value in row.items()
-    }
+    return [
+        {name: format_timestamp(x) if isinstance(x, datetime) else x for name, x in row.items()}
+        for row in to_arrow(frame).to_pylist()
+    ]
 
 
 def _thinned(points: list[Row]) -> list[Row]:

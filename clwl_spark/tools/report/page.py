@@ -84,16 +84,28 @@ def route_findings(data: ReportData) -> list[Finding]:
 
 def _all_findings(data: ReportData) -> Iterator[Finding]:
     def of_record(describe: Callable[[_Found], Finding], record: _Found) -> Finding:
-        finding = describe(_without_default_snapshot(record, data.head.newest))
-        return _with_via_option(finding, record, data)
+        # The newest snapshot is the default, so the suggested command needs no --snapshot for it.
+        if record.snapshot_id == data.head.newest:
+            record = replace(record, snapshot_id="")
+        return _with_via_option(describe(record), record, data)
 
     # `failed_choices` covers every hop, and the rows of `failures` only the first.
     for failure in data.failed_choices or data.failures.rows:
         yield of_record(_failed_puts_finding, failure)
     for error, messages in data.failures.rejected.items():
-        yield _rejected_messages_finding(error, messages)
+        why = why_rejected(error)
+        name = display_name(error)
+        text = f"{counted(messages, 'message was', 'messages were')} rejected with {name}"
+        yield _surprise(
+            SurpriseKind.REJECTED, name, messages, f"{text}: {why}." if why else f"{text}."
+        )
     for qmgr, messages in data.failures.out_of_order.items():
-        yield _out_of_order_finding(qmgr, messages)
+        text = (
+            f"{counted(messages, 'outcome')} on {display_name(qmgr)} arrived out of order. "
+            "A higher put_seq had already been routed, so the predicted destination may differ "
+            "from the real one."
+        )
+        yield _surprise(SurpriseKind.LATE, display_name(qmgr), messages, text)
     for deviation in data.deviations:
         yield _with_via_option(_deviation_finding(deviation), deviation, data)
     yield from map(_moved_finding, data.moves)
@@ -113,16 +125,6 @@ def _with_via_option(finding: Finding, record: _OnPut, data: ReportData) -> Find
     if finding.confirm and is_received:
         return replace(finding, confirm=f"{finding.confirm} --via CLUSTER")
     return finding
-
-
-def _without_default_snapshot(finding: _Found, newest: str) -> _Found:
-    """Return a report finding with no snapshot name if that is the newest, hence the default.
-
-    The commands suggested for the finding then need no --snapshot.
-
-    `newest` is the name of the latest valid snapshot.
-    """
-    return replace(finding, snapshot_id="") if finding.snapshot_id == newest else finding
 
 
 def _failed_puts_finding(failure: FailedPuts) -> Finding:
@@ -169,29 +171,6 @@ _REJECTED: Final[Mapping[str, str]] = {
 
 def why_rejected(error: str) -> str:
     return _REJECTED.get(error, "")
-
-
-def _rejected_messages_finding(error: str, messages: int) -> Finding:
-    why = why_rejected(error)
-    subject = counted(messages, "message was", "messages were")
-    sentence = f"{subject} rejected with {display_name(error)}"
-    return _surprise(
-        SurpriseKind.REJECTED,
-        display_name(error),
-        messages,
-        f"{sentence}: {why}." if why else f"{sentence}.",
-    )
-
-
-def _out_of_order_finding(qmgr: str, messages: int) -> Finding:
-    return _surprise(
-        SurpriseKind.LATE,
-        display_name(qmgr),
-        messages,
-        f"{counted(messages, 'outcome')} on {display_name(qmgr)} arrived out of order. "
-        "A higher put_seq had already been routed, so the predicted destination may differ from "
-        "the real one.",
-    )
 
 
 def _deviation_finding(deviation: Deviation) -> Finding:
@@ -263,11 +242,7 @@ def _channel_finding(kind: SurpriseKind, usage: ChannelFinding, sentence: str) -
     return _surprise(kind, display_name(usage.channel), usage.messages, text, ask)
 
 
-def _explain_command(
-    finding: Deviation | ChannelFinding | FailedPuts,
-    object_qmgr: str = "",
-    snapshot_id: str = "",
-) -> str:
+def _explain_command(finding: _OnPut, object_qmgr: str = "", snapshot_id: str = "") -> str:
     names = (finding.qmgr, finding.object_name, object_qmgr, snapshot_id)
     if any(name and display_name(name, len(name)) != name for name in names):
         return ""

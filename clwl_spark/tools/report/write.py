@@ -19,7 +19,6 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.rows import Row, group_by, json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
-from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tools.report.causes import ListedCause
 from clwl_spark.tools.report.charts import main_queues, read_charts
 from clwl_spark.tools.report.data import ReportData
@@ -116,10 +115,13 @@ def write_report(
     }
     if history.present:
         documents["traffic/grid"] = report_grid(context, data.paths, is_asked_for=sweeps).to_json()
-    lead = _paragraphs_without_scripts(data, history, traffic, warning)
+    # These paragraphs are shown where scripts do not run.
+    lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
+    lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
     title = f"Routing report: {Path(head.lake).name}"
     file = folder / "report.html"
-    html = report_page(title, documents, lead, conformity_section(data))
+    html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
     write_page(file, html, "report")
     return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
 
@@ -135,19 +137,9 @@ def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
 def _skipped_snapshots_warning(context: Context) -> str:
     """Name the snapshots that routing skips because they failed validation; "" if none did."""
     with watching_skipped(context) as skipped:
-        if context.lake.exists(SNAPSHOTS.name):
-            snapshot_catalog(context.lake).note_skipped()  # This adds them to `skipped`.
+        snapshot_catalog(context.lake, or_empty=True).note_skipped()  # This adds them to `skipped`.
         snapshots = skipped()
         return skipped_text(context, snapshots) if snapshots else ""
-
-
-def _paragraphs_without_scripts(
-    data: ReportData, history: History, traffic: WholePaths, warning: str
-) -> list[str]:
-    paragraphs = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
-    paragraphs += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
-    paragraphs += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
-    return [*filter(None, paragraphs)]
 
 
 def _maps(context: Context, history: History) -> dict[str, Row]:
