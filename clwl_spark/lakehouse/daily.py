@@ -12,6 +12,7 @@ from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.feeds import is_stated_quiet
+from clwl_spark.lakehouse.coverage.schedules import store_schedule
 from clwl_spark.lakehouse.job.alert import alert_of_error, alert_of_job
 from clwl_spark.lakehouse.job.choice_changes import choice_changes_of_job
 from clwl_spark.lakehouse.job.judged_puts import (
@@ -112,7 +113,9 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
 
 def _update_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
     """Route the new puts with those whose results are stale, and then any that turn out to be."""
+    feed = settings.records.feed if settings.records else None
     with _step(context, "route") as current:
+        store_schedule(current, feed.feed if feed else "")
         routed, with_new_puts = route_new_puts(current, settings.hops, settings.accept)
     with _step(context, "restate") as current:
         restated = restate_and_compact(current, with_new_puts)

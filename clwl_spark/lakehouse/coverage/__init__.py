@@ -5,6 +5,7 @@ stores, and each job keeps a copy for the view `coverage`.
 
 - `periods`: `SourcePeriod`, which is a covered period or a `Hole`.
 - `reading`: `read_coverage`, and the list of the functions that derive the periods.
+- `schedules`: the settings of the last job, by which every reader finds the same holes.
 
 `summary.holes` turns the holes into doubts.
 """

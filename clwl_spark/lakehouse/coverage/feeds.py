@@ -1,8 +1,9 @@
 """What each feed covers: the periods that it has delivered whole.
 
-A feed has two kinds of hole. A *gap* is a time between its periods that was never delivered. An
-*empty day* was delivered without a put. Neither is a hole if the user has listed it in the setting
-`volume_quiet_days`, has unloaded it, or has let it expire.
+A *gap* is a time between a feed's periods that was never delivered. An *empty day* was delivered
+without a put. Each is a hole, unless the user has listed it in the setting `volume_quiet_days`, has
+unloaded it, or has let it expire. A period whose correction was killed is a hole too, but its doubt
+comes from `load_problems`.
 
 No job has reported a gap, because its job never ran. So the feed's newest period needs it too, and
 every night fails until it is filled. An earlier period does not, so a backfill can take its days in
@@ -12,14 +13,17 @@ any order.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
+from itertools import chain
+from operator import itemgetter
 from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
+from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.runs.staleness import recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.settings import Settings
 from clwl_spark.tables import LOAD_PROBLEMS, LOADS, MESSAGES, loading
 from clwl_spark.tables import columns as c
@@ -30,16 +34,17 @@ from clwl_spark.time_options import TimeSpan, start_of_day
 
 _ONE_DAY: Final = timedelta(days=1)
 _SHORTEST_DAY: Final = 23 * HOUR
+_HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
 
 
 def feed_periods(context: Context) -> Iterator[SourcePeriod]:
     """Yield the covered periods and the holes of each feed."""
-    empty = context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, [LoadProblem.EMPTY.value])
+    problems = context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, _HOLE_PROBLEMS).to_pylist()
     expiries = recorded_changes(context.lake, ChangeKind.EXPIRED)
     kept = TimeRanges.during(TimeSpan(max((x.put_time for x in expiries), default=None)))
     for feed, loads in feed_loads(context.lake).items():
-        own = [row for row in empty.to_pylist() if row[loading.FILE] == FEED_LABEL + feed]
-        yield from _periods_of(context, feed, loads, own, kept)
+        own = [row for row in problems if row[loading.FILE] == FEED_LABEL + feed]
+        yield from _periods_of(with_stored_schedule(context, feed), feed, loads, own, kept)
 
 
 def feed_loads(lake: Lake) -> dict[str, list[Row]]:
@@ -53,17 +58,27 @@ def feed_loads(lake: Lake) -> dict[str, list[Row]]:
 
 
 def _periods_of(
-    context: Context, feed: str, loads: Sequence[Row], empty_rows: Sequence[Row], kept: TimeRanges
+    context: Context, feed: str, loads: Sequence[Row], problems: Sequence[Row], kept: TimeRanges
 ) -> Iterator[SourcePeriod]:
-    """Yield one feed's periods within the `kept` times. `empty_rows` are its EMPTY problems."""
+    """Yield one feed's periods within the `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
     zone = context.zone
     current = [load for load in loads if not load[loading.UNLOADED_AT]]
     delivered = _times_of(load for load in current if load[c.LOADED_AT])
     gaps = _unless_quiet(undelivered_times(loads) & kept, context.settings, zone)
-    empty = _empty_days(empty_rows, context.settings, zone) & kept
+    by_kind = group_by(problems, itemgetter(c.KIND))
+    empty = _empty_days(by_kind.get(LoadProblem.EMPTY, ()), context.settings, zone) & kept
+    half_replaced = _times_of(by_kind.get(LoadProblem.REPLACING, ())) & kept
 
-    for since, until in _limits(delivered & kept & ~empty):
+    for since, until in _limits(delivered & kept & ~empty & ~half_replaced):
         yield SourcePeriod(SourceKind.FEED, feed, since, until)
+    for since, until in _limits(half_replaced):
+        period = period_text(since, until, zone)
+        hole = Hole(
+            HoleKind.REJECTED_RECORDS,
+            f"feed {feed} was interrupted while it replaced {period}",
+            f"Load it again with --feed {feed} --period {period}",
+        )
+        yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
     newest_start = max((load[loading.SINCE] for load in current), default=None)
     for since, until in _limits(gaps):
         period = period_text(since, until, zone)
@@ -94,6 +109,15 @@ def undelivered_times(loads: Sequence[Row]) -> TimeRanges:
     # A delivery without LOADED_AT was killed before its puts were stored.
     stated = _times_of(load for load in loads if load[c.LOADED_AT] or load[loading.UNLOADED_AT])
     return TimeRanges.of([(started.start, started.end)]) & ~stated
+
+
+def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
+    """Return the days that the user has unloaded, and that no feed has delivered."""
+    loads = list(chain.from_iterable(feed_loads(lake).values()))
+    unloaded = _times_of(load for load in loads if load[loading.UNLOADED_AT])
+    delivered = _times_of(load for load in loads if not load[loading.UNLOADED_AT])
+    days = whole_days(unloaded & ~delivered, zone)
+    return {day for day in _days_in(days, zone) if times_of_days([day], zone) & days}
 
 
 def left_out_period(feed: str, since: datetime, until: datetime) -> Row:

@@ -21,6 +21,7 @@ class HoleKind(StrEnum):
     """Why a period is not covered. Each is also a kind of doubt."""
 
     FEED_GAP = "FEED_GAP"
+    REJECTED_RECORDS = "REJECTED_RECORDS"
     CAPTURE_GAP = "CAPTURE_GAP"
     CAPTURES_STOPPED = "CAPTURES_STOPPED"
     STATUS_GAP = "STATUS_GAP"

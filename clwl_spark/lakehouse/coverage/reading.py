@@ -8,6 +8,7 @@ from clwl_spark.lakehouse.coverage.definitions import definition_periods
 from clwl_spark.lakehouse.coverage.feeds import feed_periods
 from clwl_spark.lakehouse.coverage.periods import SourcePeriod, join_periods
 from clwl_spark.lakehouse.coverage.repeated_hours import repeated_hour_holes
+from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.coverage.scrapes import all_status_periods
 
 Deriver = Callable[[Context], Iterable[SourcePeriod]]
@@ -23,5 +24,5 @@ DERIVERS: Final[tuple[Deriver, ...]] = (
 
 def read_coverage(context: Context) -> list[SourcePeriod]:
     """Return the periods of all sources for all time, by kind, source and start."""
-    whole = context.for_all_time()
+    whole = with_stored_schedule(context.for_all_time())
     return join_periods(period for derive in DERIVERS for period in derive(whole))

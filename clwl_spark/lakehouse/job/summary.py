@@ -125,7 +125,8 @@ def _account_of_job(
     ]
     doubts = [doubt for doubt in (*own_doubts, *new_doubts) if _concerns(doubt, feed, changes)]
     of_others = failures_of_other_jobs(inquiry.whole_lake, doubts, changes, unseen)
-    doubts = [doubt for doubt in doubts if doubt not in of_others]
+    unneeded = [doubt for doubt in doubts if doubt not in unseen and _precedes_puts(doubt, account)]
+    doubts = [doubt for doubt in doubts if doubt not in (*of_others, *unneeded)]
     newer = judged.newer
     if newer and all(doubt.kind != DoubtKind.FEED_STOPPED for doubt in doubts):
         doubts += [doubt for doubt in newer.doubts if TimeRanges.during(doubt.span) & judged.times]
@@ -159,6 +160,16 @@ def _is_new(
         time <= last_job and old.key[:3] == doubt.key[:3] and doubt.span & old.span == doubt.span
         for old, time in earlier.items()
     )
+
+
+def _precedes_puts(doubt: Doubt, account: Account) -> bool:
+    """Return whether a doubt is a hole in the definitions that ends before the first put.
+
+    A nightly export comes some hours into the day, so yesterday's hole reaches into today.
+    """
+    first_put = account.period.first_put
+    is_hole = doubt.kind in (DoubtKind.CAPTURE_GAP, DoubtKind.CAPTURES_STOPPED)
+    return bool(is_hole and doubt.until and first_put and doubt.until <= first_put)
 
 
 def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:

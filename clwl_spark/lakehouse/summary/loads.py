@@ -5,11 +5,12 @@ A *problem* is a row of `load_problems`. Its `rows` says how many records it con
 
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import asdict
-from datetime import datetime
+from datetime import datetime, tzinfo
 from itertools import pairwise
 from operator import itemgetter
 from typing import Final
 
+from clwl_spark.lakehouse.coverage.feeds import period_text
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
@@ -61,17 +62,19 @@ def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
             continue
         # Only invalid records have a size. Nobody knows how much a cut or unusable file lacks.
         size = problem[ROWS] if problem[c.KIND] == LoadProblem.INVALID else None
-        detail, remedy = _describe_rejection(problem)
+        detail, remedy = _describe_rejection(problem, inquiry.context.zone)
         doubt = _doubt(DoubtKind.REJECTED_RECORDS, problem, detail, remedy, size)
         valid_count = valid_counts.get(problem[LOAD_ID], 0)
         is_tolerated = size and inquiry.tolerates(size, size + valid_count)
         yield ToleratedDoubt(**asdict(doubt)) if is_tolerated else doubt
 
 
-def _describe_rejection(problem: Row) -> tuple[str, str]:
+def _describe_rejection(problem: Row, zone: tzinfo) -> tuple[str, str]:
     match problem[c.KIND]:
         case LoadProblem.REPLACING:
             detail = f"{_source(problem)} was interrupted while it replaced its earlier version"
+            if problem[FILE].startswith(FEED_LABEL):
+                detail += f" of {period_text(problem[SINCE], problem[UNTIL], zone)}"
             remedy = (
                 "Load it again. If it is gone, load the puts of its period, and run "
                 f"`clwl unload {problem[PROBLEM_ID]}`"

@@ -19,6 +19,8 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.counts.reading import paths_of
 from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.coverage.feeds import given_up_days
+from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -142,7 +144,7 @@ def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> 
     # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
     if expects_puts or feed_stop_times:
         now = _expected_feed_time(inquiry.whole_lake, newest_run)
-        if has_stopped(puts_by_sender, _hour(now, zone), volume_rule(inquiry.context.settings)):
+        if has_stopped(puts_by_sender, _hour(now, zone), _rule_of_lake(inquiry)):
             doubts.append(_stop_doubt(puts_by_sender, zone))
     return doubts
 
@@ -171,7 +173,7 @@ def _shortfalls_of_expected(
     has the hour up to which each sender's missing puts are reported already.
     """
     settings = inquiry.context.settings
-    rule = volume_rule(settings)
+    rule = _rule_of_lake(inquiry)
     find = partial(find_shortfalls, senders, first_day * HOURS, rule, known_until=known_until)
     shortfalls = find()
     if not shortfalls:  # A healthy night need not read the snapshot.
@@ -193,6 +195,14 @@ class _QuietDays:
 
     def __contains__(self, day: object) -> bool:
         return isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
+
+
+def _rule_of_lake(inquiry: Inquiry) -> VolumeRule:
+    """Return the rule with the job's quiet days. A day that was given up counts as one."""
+    context = with_stored_schedule(inquiry.context)
+    given_up = given_up_days(inquiry.whole_lake, context.zone)
+    quiet_days = (*context.settings.volume_quiet_days, *given_up)
+    return volume_rule(context.settings.model_copy(update={"volume_quiet_days": quiet_days}))
 
 
 def volume_rule(settings: Settings) -> VolumeRule:

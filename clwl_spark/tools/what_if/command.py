@@ -259,7 +259,7 @@ def sweep(context: Context, options: WhatIfOptions) -> SweepResult:
         raise UsageError("--traffic-times needs traffic. Load messages, or specify some with --put")
     result = run_sweep(paths, traffic, kinds, context.progress, limits=limits, factor=factor)
     check = _assertion_check(context, options)
-    return replace(result, assertions=check(paths)) if check else result
+    return replace(result, assertions=check(paths, paths.network.snapshot)) if check else result
 
 
 def chart_loads(context: Context, options: WhatIfOptions) -> GridChart:

@@ -137,6 +137,17 @@ def test_a_retirement_is_reported_although_polls_follow_its_export(lake):
     assert "no effect" not in note
 
 
+@pytest.mark.core
+def test_a_hole_that_ends_before_a_days_first_put_fails_only_the_day_before(lake):
+    history = {0: estate(), 26: estate(("APP", "WEB", "H2")), 50: estate()}
+    verdicts = []
+    for day in range(3):
+        tables = exports(dict(list(history.items())[: day + 1]))
+        period = {"feed": "orders", "period": str(at(24 * day).date()), "time_zone": "UTC"}
+        verdicts.append(lake.daily(tables, puts(24 * day + 8), as_of="at", **period).verdict)
+    assert verdicts == ["ok", "unknown", "ok"]
+
+
 def test_queue_managers_can_be_exported_in_turn(lake):
     def in_turn(day, names):
         return {24 * day + turn / 2: estate([name]) for turn, name in enumerate(names)}

@@ -101,6 +101,47 @@ def test_a_stated_weekday_may_be_empty(spark, lake, tmp_path):
         assert stated.daily(**empty | {"period": march(10)}).verdict == "unknown"
 
 
+def test_readers_take_each_feeds_quiet_days_from_its_last_job(spark, lake, tmp_path):
+    settings = {"volume_quiet_days": ["Saturday", march(8)]}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=settings) as stated:
+        deliver(stated, 6)
+        assert night(stated, 9).verdict == "ok"
+    assert lake.sql("SELECT * FROM doubts").collect() == []
+
+    returns = puts(6, 9).assign(put_time=lambda rows: rows.put_time + pd.Timedelta(hours=1))
+    lake.load_frame(returns[:1], feed="returns", period=march(6))
+    assert lake.daily(records=returns[1:], feed="returns", period=march(9)).verdict == "unknown"
+    gaps = lake.sql("SELECT source FROM coverage WHERE NOT is_covered").collect()
+    assert [row.source for row in gaps] == ["returns"]
+
+
+def test_a_day_that_is_given_up_has_no_missing_puts_either(lake):
+    def deliver_many(day):
+        times = pd.date_range(f"{march(day)}T08:00Z", periods=60, freq="10min")
+        return pd.DataFrame({"qmgr": "A", "object_name": "Q", "put_time": times})
+
+    lake.load_frame(
+        pd.concat(map(deliver_many, (2, 3, 4))), feed="orders", period=(march(2), march(5))
+    )
+    friday = {"records": deliver_many(6), "feed": "orders", "period": march(6)}
+    doubts = lake.daily(**friday).to_json()["doubts"]
+    assert {doubt["kind"] for doubt in doubts} == {"FEED_GAP", "MISSING_PUTS"}
+    lake.unload(f"orders@{march(5)}")
+    assert lake.daily(**friday).verdict == "ok"
+
+
+def test_a_killed_correction_covers_nothing_until_it_is_repeated(lake):
+    deliver(lake, 1, 2, 3)
+    corrected = puts(2).assign(put_time=lambda rows: rows.put_time + pd.Timedelta(hours=1))
+    for write in count(1):
+        with killed_before(write) as kill:
+            lake.load_frame(corrected, feed="orders", period=march(2))
+        assert holes(lake) == [(2, 3)] or lake.tables.count("messages") == 3
+        if not kill.happened:
+            break
+    assert (holes(lake), lake.tables.count("messages")) == ([], 3)
+
+
 @pytest.mark.full
 def test_a_killed_delivery_covers_nothing(lake):
     deliver(lake, 1, 3)
