@@ -268,7 +268,24 @@ class StepPlanner:
             # This adds to `_fillable`. The pass itself has added to `_blockable`.
             self._find_fillable(starts)
             if len(self._blockable) + len(self._fillable) == known_obstacles:
-                return self._finished_plan(starts)
+                break
+
+        history = self._history
+        return ReleasePlan(
+            steps=self._steps,
+            rotations=list(self._rotations),
+            times=history.times,
+            captures=list(map(history.capture_of, range(len(history.times)))),
+            starts=starts,
+            limits=self._period.limits,
+            unsent=self._unsent,
+            earlier=self._earlier,
+            lasted_until=self._proven_outages(),
+            depths=dict(self._depths),
+            brief_runs=self._brief_runs,
+            # This is None unless a captured depth shows that earlier puts have to be simulated too.
+            restart_at=self._first_outdated_put(starts),
+        )
 
     def _build_steps(self) -> _Starts:
         """Make one pass over the paths that can meet a blocked link or a full queue found so far.
@@ -290,28 +307,6 @@ class StepPlanner:
         for group in sorted(self._deferred):
             self._evaluate_together(group, self._deferred[group])
         return starts
-
-    def _finished_plan(self, starts: _Starts) -> ReleasePlan:
-        """Combine the steps of the last pass with everything else that the simulation needs."""
-        history = self._history
-        lasted_until = self._proven_outages()
-        captures = list(map(history.capture_of, range(len(history.times))))
-        # This is None unless a captured depth shows that earlier puts have to be simulated too.
-        restart_at = self._first_outdated_put(starts)
-        return ReleasePlan(
-            steps=self._steps,
-            rotations=list(self._rotations),
-            times=history.times,
-            captures=captures,
-            starts=starts,
-            limits=self._period.limits,
-            unsent=self._unsent,
-            earlier=self._earlier,
-            lasted_until=lasted_until,
-            depths=dict(self._depths),
-            brief_runs=self._brief_runs,
-            restart_at=restart_at,
-        )
 
     def _links_with_waits(self) -> set[Link]:
         links = {step.link for step in self._steps if step.link and step.wait}
@@ -390,7 +385,13 @@ class StepPlanner:
 
         Their rows are removed from `rows`, so that no other branch of a publication takes them.
         """
-        arrival, default_via = self._arrival_after(previous)
+        arrival = ""
+        default_via = Via.LOCAL
+        if previous:
+            channel = self._channel_name(previous.link, previous.position) if previous.link else ""
+            # `local` has the rows of the subscribers that got a copy before the channel.
+            arrival = _arrival_over(channel, after_copies=bool(previous.local))
+            default_via = Via.CLUSTER if previous.row[c.CHANNEL] else Via.LOCAL
         numbers = []
         for stored in _rows_of_next_hop(rows, previous):
             rows.remove(stored)
@@ -400,16 +401,6 @@ class StepPlanner:
             put = _Put(row, self._history.positions[snapshot_id], arrival, traits)
             numbers.append(self._stored_step(put, path, rows))
         return numbers
-
-    def _arrival_after(self, previous: Step | None) -> tuple[str, Via]:
-        """Return the next put's `arrival`, and its `via` for where the stored one is null."""
-        if previous is None:
-            return "", Via.LOCAL
-        channel = self._channel_name(previous.link, previous.position) if previous.link else ""
-        # `local` has the rows of the subscribers that got a copy before the channel.
-        arrival = _arrival_over(channel, after_copies=bool(previous.local))
-        via = Via.CLUSTER if previous.row[c.CHANNEL] else Via.LOCAL
-        return arrival, via
 
     def _stored_step(self, put: _Put, path: int, rows: list[Row]) -> int:
         """Add a stored hop's step and those after it, from the unused `rows`. Return its number."""
@@ -647,7 +638,12 @@ class StepPlanner:
         self._steps.append(step)
         _note_failed_put(step, put)
         if put.row[c.XMITQ] and not step.is_refused:
-            step.link = self._link_of(put)
+            dest = put.row[c.DEST_QMGR]
+            # A sender channel can lead to a gateway, and not to the addressee.
+            if not put.row[c.CHANNEL]:
+                network = self._history.network(put.position)
+                dest = network.other_end(put.row[AT_QMGR], put.row[c.XMITQ], dest) or ""
+            step.link = self._history.link(put.row, dest, put.position)
 
         # Set `down`, the ending of a message that waits for its channel. In a publication, only
         # some copies may wait.
@@ -666,14 +662,6 @@ class StepPlanner:
                 step.endings, Disposition.BLOCKING, self._channel_name(step.link, put.position)
             )
         return step
-
-    def _link_of(self, put: _Put) -> Link:
-        row = put.row
-        dest = row[c.DEST_QMGR]
-        if not row[c.CHANNEL]:  # A sender channel can lead to a gateway, and not to the addressee.
-            network = self._history.network(put.position)
-            dest = network.other_end(row[AT_QMGR], row[c.XMITQ], dest) or ""
-        return self._history.link(row, dest, put.position)
 
     def _divide_copies(self, step: Step, put: _Put, plan: PutPlan) -> None:
         """Separate a publication's copies that cross the step's channel from the local ones.
@@ -975,7 +963,15 @@ class StepPlanner:
         """Add to `_fillable` each queue and snapshot in which a backlog could reach MAXDEPTH."""
         if not self._has_limited_queue():
             return
-        depths = self._greatest_depths(starts)
+        # These are upper limits: every message of a path counts wherever any of them can wait.
+        depths: Counter[tuple[str, str, int]] = Counter()
+        for backlog in self._earlier:
+            link = backlog.link
+            for position in range(self._period.first, len(self._history.names)):
+                depths[link.qmgr, link.xmitq, position] += backlog.messages
+        for path, first_steps in starts.items():
+            for link, position, _subscription in self._possible_waits(first_steps):
+                depths[link.qmgr, link.xmitq, position] += self._period.messages[path]
         # Only a few snapshots are cached at a time. In this order, none has to be opened twice.
         for place in sorted(depths, key=lambda place: place[-1]):
             capacity = self._history.capacity(*place)
@@ -993,18 +989,6 @@ class StepPlanner:
             for head in sorted(heads)
             for link in links
         )
-
-    def _greatest_depths(self, starts: _Starts) -> Counter[tuple[str, str, int]]:
-        """Return upper limits: every message of a path counts wherever any of them can wait."""
-        depths: Counter[tuple[str, str, int]] = Counter()
-        for backlog in self._earlier:
-            link = backlog.link
-            for position in range(self._period.first, len(self._history.names)):
-                depths[link.qmgr, link.xmitq, position] += backlog.messages
-        for path, first_steps in starts.items():
-            for link, position, _subscription in self._possible_waits(first_steps):
-                depths[link.qmgr, link.xmitq, position] += self._period.messages[path]
-        return depths
 
     def _possible_waits(
         self, first_steps: Mapping[Traits, Sequence[int]]

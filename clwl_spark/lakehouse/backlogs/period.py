@@ -138,13 +138,20 @@ class EarlierWaits:
         Args:
             has_new_evidence: snapshots, events or records have changed, and not only the hops.
         """
+        history = self._history
         # Stored counts are replaced in whole rows, so a restart cannot fall within one.
         since = self._start_of_count_row(since)
         if has_new_evidence and self._unfinished_waits(since) and self._can_overflow(since):
             # The new evidence can prove or disprove that an earlier backlog filled its queue.
             since = min(since, self._start_of_overflow_doubt(since))
         while True:  # Going back can reach further waits that change.
-            affected_times = self._starts_of_captured_backlogs(since)
+            # A captured backlog can have begun as early as the capture before it (P60). It changes
+            # no result unless a message seemed to be sent in between.
+            affected_times = []
+            for status in captured_backlogs(history.source, history.catalog, since):
+                places = _unsent_places(history, status)
+                if self._may_have_sent(places):
+                    affected_times.append(history.times[places[0].position])
             affected_times += [
                 wait[FIRST_PUT]
                 for wait in self._unfinished_waits(since)
@@ -156,20 +163,6 @@ class EarlierWaits:
             if earliest == since and not self._routes.plan_missing():
                 return since
             since = earliest
-
-    def _starts_of_captured_backlogs(self, since: int) -> list[int]:
-        """Return the earliest time at which each backlog in a capture after `since` can have begun.
-
-        That is the start of the capture before the one that shows the backlog (P60). A backlog is
-        left out if no message seemed to be sent in between, because it then changes no result.
-        """
-        history = self._history
-        starts = []
-        for status in captured_backlogs(history.source, history.catalog, since):
-            places = _unsent_places(history, status)
-            if self._may_have_sent(places):
-                starts.append(history.times[places[0].position])
-        return starts
 
     def _may_have_sent(self, places: Sequence[_Place]) -> bool:
         """Return whether a stored path or wait lets messages leave a link at one of some places."""

@@ -274,18 +274,14 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
     else:  # The records expire too.
         pending |= after_new_records(lake, mark)
         watched += RECORD_TABLES
-    _delete_results(lake, times)
-    yield
-    versions = {**mark.versions, **current_versions(lake, watched)}
-    write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
-
-
-def _delete_results(lake: Lake, times: TimeRanges) -> None:
     if _has_results(lake, times):
         _replace_results(lake, None, times)
     if lake.count(HELD_COUNTS.name):
         no_counts = lake.arrow_schema(HELD_COUNTS.name).empty_table()
         _replace_held(lake, None, no_counts, times)
+    yield
+    versions = {**mark.versions, **current_versions(lake, watched)}
+    write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
 
 
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
@@ -416,7 +412,10 @@ def _replace_from(
     """Simulate the waits of the puts from a time on, apply MQ's records, and store the result."""
     catalog = snapshot_catalog(lake)
     stored = _read_stored(lake, since)
-    paths = _paths_from(lake, catalog, since)
+    names = [snapshot.snapshot_id for snapshot in catalog.refs if snapshot.valid_from > since]
+    names.append(catalog.in_force(since) or "")
+    # Hop 0 is a path's row of `outcomes`.
+    paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(HOP) > 0)
 
     followed = None
     if _can_wait(lake, catalog, since, paths, waits):
@@ -424,7 +423,13 @@ def _replace_from(
         if waits.filter((pc.field(FIRST_PUT) < since) & (pc.field(LAST_PUT) >= since)).num_rows:
             waits = unsettled_waits(lake, since, put_before=since)
         traffic = read_traffic(lake, paths, since, hop_limit(lake), recorded_crossings(lake, since))
-        traffic = traffic._replace(captures=_captures_after(lake, catalog, since))
+        # A depth limits only the messages that were put before it was displayed.
+        captures = {
+            snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
+            for snapshot in catalog.valid
+            if is_capture(snapshot) and (snapshot.valid_from or 0) > since
+        }
+        traffic = traffic._replace(captures=captures)
         planned = plan_privately(partial(_plan, rules, waits, traffic), lake, rules.rule_set)
         if planned.plan.restart_at is not None:  # A captured depth affects earlier puts too.
             return _release_from(lake, rules.rule_set, planned.plan.restart_at, announce)
@@ -541,15 +546,6 @@ def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
     return FIRST
 
 
-def _captures_after(lake: Lake, catalog: SnapshotCatalog, time: int) -> dict[str, FactTimes]:
-    """Return when each was collected: a depth limits only the messages put before its display."""
-    return {
-        snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
-        for snapshot in catalog.valid
-        if is_capture(snapshot) and (snapshot.valid_from or 0) > time
-    }
-
-
 def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     """Return the stored waits that are not over at a time, or whose outage is not.
 
@@ -574,13 +570,6 @@ def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
     with sized_for(lake, [HELD_COUNTS], ALWAYS):
         rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
     return in_microseconds(rows)
-
-
-def _paths_from(lake: Lake, catalog: SnapshotCatalog, since: int) -> pa.Table:
-    names = [snapshot.snapshot_id for snapshot in catalog.refs if snapshot.valid_from > since]
-    names.append(catalog.in_force(since) or "")
-    # Hop 0 is a path's row of `outcomes`.
-    return lake.in_memory(PATHS.name, c.SNAPSHOT_ID, names).filter(pc.field(HOP) > 0)
 
 
 def read_traffic(

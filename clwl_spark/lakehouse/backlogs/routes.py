@@ -209,9 +209,12 @@ class RouteCatalog:
         if not requests:
             return False
         history = self._history
-        likely = requests
+        likely = list(requests)
         if not self.plans.rule_set.exit_function:
-            likely = self._with_likely_later_hops(requests)
+            # Planning the puts that probably follow now saves a pass for each hop.
+            by_snapshot = group_by(requests, attrgetter("snapshot_id"))
+            for snapshot_id, in_snapshot in sorted(by_snapshot.items()):
+                likely += with_later_hops(history.paths_of(snapshot_id).network, in_snapshot)
 
         # Copy the plans that exist. Nothing is planned only because it is likely to be needed.
         by_plan_id = index_requests(request for request in likely if request not in self._planned)
@@ -231,16 +234,6 @@ class RouteCatalog:
             self._planned[request] = (table, table.plans.index[plan_id])
         self._put_plans |= load_plans(self.plans.tables, table.plans.index)
         return True
-
-    def _with_likely_later_hops(self, requests: Sequence[Request]) -> list[Request]:
-        """Add the puts that probably follow these. Planning them now saves a pass for each hop."""
-        extended = list(requests)
-        for snapshot_id, in_snapshot in sorted(
-            group_by(requests, attrgetter("snapshot_id")).items()
-        ):
-            network = self._history.paths_of(snapshot_id).network
-            extended += with_later_hops(network, in_snapshot)
-        return extended
 
 
 def ineligible_reason(

@@ -257,7 +257,10 @@ class Simulation:
             start = end
         self._put_range(start, len(self.nodes))
         for link in sorted(self._earlier):
-            self._note_remaining(link)
+            in_doubt = self._state.value((_IN_DOUBT, link))
+            self._state.assign(_PLACE, self._earlier[link])
+            stay = partial(self._stay, self._blocks.get(link), in_doubt)
+            self._state.for_each(self._state.take(link), stay)
 
     def _puts_before(self, time: int) -> int:
         return bisect_left(self.nodes.data, time, key=lambda node: self.kinds[node].time)
@@ -677,12 +680,6 @@ class Simulation:
         is_same_queue = new.row[c.XMITQ] == self._steps[self._waits.items[wait].step].row[c.XMITQ]
         can_move = not new.is_refused and (is_same_queue or not self._is_full(new, self._now))
         return step_number if can_move else None
-
-    def _note_remaining(self, link: Link) -> None:
-        state = self._state
-        in_doubt = state.value((_IN_DOUBT, link))
-        state.assign(_PLACE, self._earlier[link])
-        state.for_each(state.take(link), partial(self._stay, self._blocks.get(link), in_doubt))
 
     def _stay(self, block: _Block | None, in_doubt: int, wait: int) -> None:
         """End the history of a message in a backlog, whose oldest `in_doubt` cannot move."""

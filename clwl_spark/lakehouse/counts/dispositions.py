@@ -206,8 +206,16 @@ class DispositionCounts:
         if verdict == Verdict.OK:
             return Assessment(verdict, self._arrival_text(total), self._assumptions_text())
         if verdict == Verdict.UNKNOWN:
-            return Assessment(verdict, self._doubt_text(total))
-        return Assessment(verdict, self._harm_text(total))
+            worst, _ = self.problems[0]
+            unknown = totals.get(Disposition.UNKNOWN)
+            # Without unknown messages, the problems are mere doubts, which hold no message.
+            amount = f"{format_amount(unknown)} of {total}" if unknown else "all"
+            doubt = f"cannot confirm that {amount} messages arrive: {worst.detail}."
+            return Assessment(verdict, doubt)
+        text = self._undelivered_text(total) + self._first_cause_text()
+        if self.delays.messages:
+            text += f". {format_amount(self.progress['arrived'])} arrive{self.delays.clause}"
+        return Assessment(verdict, f"{text}.")
 
     def _arrival_text(self, total: str) -> str:
         """Describe a result without problems, as in "9 of 9 messages arrive"."""
@@ -233,21 +241,6 @@ class DispositionCounts:
         missing_status = describe_missing_status(qmgrs)
         dynamic_queues = describe_dynamic_queues(ending for ending, _ in self.endings)
         return f"{missing_status} {dynamic_queues}".strip()
-
-    def _doubt_text(self, total: str) -> str:
-        """Describe a result whose only problems are unknown endings, and give the first reason."""
-        worst, _ = self.problems[0]
-        unknown = self.totals.get(Disposition.UNKNOWN)
-        # Without a count of unknown messages, the problems are mere doubts, which hold no message.
-        amount = f"{format_amount(unknown)} of {total}" if unknown else "all"
-        return f"cannot confirm that {amount} messages arrive: {worst.detail}."
-
-    def _harm_text(self, total: str) -> str:
-        """Describe a result with harm: how many messages do not arrive, and the main cause."""
-        text = self._undelivered_text(total) + self._first_cause_text()
-        if self.delays.messages:
-            text += f". {format_amount(self.progress['arrived'])} arrive{self.delays.clause}"
-        return f"{text}."
 
     def _undelivered_text(self, total: str) -> str:
         """Report how many messages wait and fail, such as "3 of 9 messages do not arrive"."""
@@ -404,7 +397,8 @@ def _end_as_quarantined(counts: Counts) -> CompletedHops:
     """End all paths at their first hop as unknown, because an older snapshot has chosen them."""
     first_hops = _as_first_hops(counts.outcomes).withColumn(c.REASON, F.lit(0))
     hops, endings = _with_unfollowed_endings(first_hops, _quarantined_ending)
-    return CompletedHops(without_delay(hops), counts, endings, _group_hops(counts.hops))
+    stored = [_HopGroup(*row) for row in as_tuples(to_arrow(_hop_counts(counts.hops)))]
+    return CompletedHops(without_delay(hops), counts, endings, stored)
 
 
 def _quarantined_ending(qmgr: str, _reason: int) -> Ending:
@@ -501,11 +495,6 @@ def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:
     """Sum weighted hops by the first fields of `_HopGroup`, and by any further keys."""
     groups = hops.groupBy(c.SNAPSHOT_ID, HOP, ENDS, ENDING_ID, *keys)
     return groups.agg(F.sum(WEIGHT).alias(COUNT))
-
-
-def _group_hops(hops: DataFrame) -> list[_HopGroup]:
-    rows = to_arrow(_hop_counts(hops))
-    return [_HopGroup(*row) for row in as_tuples(rows)]
 
 
 def _group_hops_by_put(plans: DataFrame, collect: Collect, hops: DataFrame) -> list[_HopGroup]:

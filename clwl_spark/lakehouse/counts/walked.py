@@ -23,7 +23,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.path_ids import numbered_path
 from clwl_spark.mq.algorithm import walk
 from clwl_spark.mq.vocabulary import End
-from clwl_spark.routing.arrow_rows import factorize_rows
+from clwl_spark.routing.arrow_rows import columns_of, factorize_rows
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.results.answers import decode_dictionaries
 from clwl_spark.routing.results.hop_rows import WalkedBlock, legs_of
@@ -92,7 +92,7 @@ class PathCounter:
         # In `sums`, the column _CODES is the index of a sequence, by which its values are looked
         # up.
         sums = _sum_by_path(messages.append_column(_CODES, pa.array(sequence_of_message)))
-        columns = {name: sums[name] for name in sums.column_names}
+        columns = columns_of(sums)
         for name, values in by_sequence.items():
             columns[name] = values.take(sums[_CODES])
         buckets, bucket_of_row = np.unique(sums[c.PUT_TIME].to_numpy(), return_inverse=True)

@@ -102,7 +102,14 @@ class CountUpdate:
             lake.delete_period(PATHS.name, None)
             versions |= current_versions(lake, [PATHS])
 
-        _write_rows(lake, rows, replaces)
+        counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
+        if rows:
+            paths, counts = rows
+            _add_paths(lake, paths)
+        if replaces:
+            lake.replace_times(PATH_COUNTS.name, counts, replaces)
+        else:
+            lake.append(PATH_COUNTS.name, counts)
         appended = rows[1] if rows and changed and not replaces else None
         return self._mark_as_valid(versions, replaces, appended)
 
@@ -133,20 +140,6 @@ class CountUpdate:
         for table in written:
             lake.backend.compact_small_files(table)
         return True
-
-
-def _write_rows(
-    lake: Lake, rows: tuple[DataFrame | pa.Table, DataFrame | pa.Table] | None, replaces: TimeRanges
-) -> None:
-    """Write new paths and their counts. The arguments are those of `CountUpdate.store`."""
-    counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
-    if rows:
-        paths, counts = rows
-        _add_paths(lake, paths)
-    if replaces:
-        lake.replace_times(PATH_COUNTS.name, counts, replaces)
-    else:
-        lake.append(PATH_COUNTS.name, counts)
 
 
 def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:

@@ -43,7 +43,7 @@ from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS
 from clwl_spark.routing.results.output import TIMES, parse_statistics
 from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys
 from clwl_spark.spark.conf import tuned_for, with_settings
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -150,21 +150,16 @@ def write_batch(
     write_endings(lake, batch.endings())
     store_counts = _prepare_counts(lake, run, counted)
 
-    _write_all_results(lake, run, batch, may_grow=may_grow)
-    store_counts()
-
-    run = _write_state(lake, run, batch, is_repeated=may_grow)
-    return run, batch.summary
-
-
-def _write_all_results(lake: Lake, run: Run, batch: RoutedBatch, *, may_grow: bool) -> None:
-    """Store a batch's outcomes, rejected messages and hops. See `write_batch` for `may_grow`."""
     tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
     for table in tables:
         transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
         # An expired transaction no longer stops a repeated write, so the keys are compared then.
         missing_only = may_grow or may_have_expired(lake, run, table)
         _write_results(lake, run, batch, table, transaction, missing_only=missing_only)
+    store_counts()
+
+    run = _write_state(lake, run, batch, is_repeated=may_grow)
+    return run, batch.summary
 
 
 def _write_plans(lake: Lake, batch: RoutedBatch, later_ids: Sequence[int]) -> None:
@@ -282,15 +277,8 @@ def _write_results(
         rows = batch.results(table, missing_only=missing_only)
     if isinstance(rows, list):  # The engine has written files, which only need committing.
         lake.add_files(table, rows, once, run.restates)
-    else:
-        _write_rows(lake, run, table, rows, once, count)
+        return
 
-
-def _write_rows(
-    lake: Lake, run: Run, table: str, rows: DataFrame | Dataset, once: Transaction, count: int
-) -> None:
-    """Append up to `count` rows of results, or replace the run's restated period with them."""
-    is_rejected = table == REJECTED_MESSAGES.name
     # A micro-batch has a session of its own, whose settings are those that the writer reads.
     spark = rows.sparkSession if isinstance(rows, DataFrame) else lake.spark
     # PARQUET_SETTINGS spare Spark's writer the statistics that no reader of results uses.
@@ -318,7 +306,12 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
 
     def write(table: str) -> None:
         transaction = run.once(table) if uses_transaction else None
-        _write_state_table(lake, batch, table, transaction)
+        if table == BALANCE_HISTORY.name:
+            lake.merge(table, batch.history())
+        elif table == ROUTER_MEMORY.name:
+            lake.merge(table, batch.states(), transaction)
+        elif (saved := batch.saved_states()) is not None:
+            lake.append(table, saved, transaction)
 
     # Without outcomes, no choice was made, so the history and the current state stay the same.
     tables = _STATE if batch.summary.outcomes else (SAVED_STATES.name,)
@@ -330,20 +323,6 @@ def _write_state(lake: Lake, run: Run, batch: RoutedBatch, *, is_repeated: bool)
         for table in tables:
             write(table)
     return run
-
-
-def _write_state_table(
-    lake: Lake, batch: RoutedBatch, table: str, transaction: Transaction | None
-) -> None:
-    """Write a batch's rows to `balance_history`, `router_memory` or `saved_states`."""
-    if table == BALANCE_HISTORY.name:
-        lake.merge(table, batch.history())
-    elif table == ROUTER_MEMORY.name:
-        lake.merge(table, batch.states(), transaction)
-    else:
-        saved = batch.saved_states()
-        if saved is not None:
-            lake.append(table, saved, transaction)
 
 
 def _rewind(lake: Lake, run: Run, period: Period, states: Mapping[str, bytes]) -> Run:
@@ -380,9 +359,7 @@ def summarize_blocks(run: Run, statistics_of_blocks: Iterable[str]) -> RunSummar
     for text in statistics_of_blocks:
         counts = parse_statistics(text)
         reasons.update(counts.get("by_reason", {}))
-        totals["outcomes"] += counts.get("outcomes", 0)
-        totals["out_of_order"] += counts.get("out_of_order", 0)
-        totals["own_opens"] += counts.get("own_opens", 0)
+        totals.update(only_keys(counts, ("outcomes", "out_of_order", "own_opens")))
         peak = max(peak, counts.get("peak_mib", 0.0))
     return RunSummary(
         run.run_id,

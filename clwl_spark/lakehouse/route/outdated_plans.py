@@ -19,7 +19,7 @@ from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.runs import newest_run
-from clwl_spark.lakehouse.runs.staleness import record_stale
+from clwl_spark.lakehouse.runs.staleness import first_midnight_from, record_stale
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.rules import Semantics
@@ -34,7 +34,7 @@ from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import DAY, FIRST, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 
 _EXIT: Final = "exit"
 """The property with the fingerprint of the exit that the stored plans have."""
@@ -134,7 +134,9 @@ def _replace_plans(lake: Lake, plans: DataFrame, reason: str) -> bool:
     if starts:
         # The stale mark goes first, so that a kill cannot hide the change. It must not start
         # among deleted messages, or no restatement could clear it.
-        record_stale(lake, [max(min(starts), _first_restatable_day(lake))], reason)
+        oldest = horizon(lake)
+        first_day = FIRST if oldest is None else first_midnight_from(to_epoch_micros(oldest))
+        record_stale(lake, [max(min(starts), first_day)], reason)
         lake.merge(ROUTE_PLANS.name, plans.select(*ROUTE_PLANS.names))
     return bool(starts)
 
@@ -157,13 +159,3 @@ def _plan_again(
     object_types = {object_type for (object_type,) in distinct_rows(stored, c.OBJECT_TYPE)}
     planner = Planner(topology, rule_set, checkpoint)
     return stored, planner.plan(stored.select(c.PLAN_ID, *REQUEST), object_types)
-
-
-def _first_restatable_day(lake: Lake) -> int:
-    """Return the start of the first day that can be routed again, in microseconds.
-
-    That is the first whole day after the horizon, before which messages were deleted. It is FIRST
-    if none were.
-    """
-    oldest = horizon(lake)
-    return FIRST if oldest is None else (to_epoch_micros(oldest) + DAY - 1) // DAY * DAY

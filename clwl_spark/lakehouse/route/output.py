@@ -279,7 +279,9 @@ def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[s
     maximums: dict[str, Any] = {}
     null_counts = {}
     for name in indexed:
-        chunks = _column_statistics(footer, name)
+        index = footer.schema.names.index(name)
+        groups = map(footer.row_group, range(footer.num_row_groups))
+        chunks = [group.column(index).statistics for group in groups if group.num_rows]
         # INT96 timestamps have no order.
         if any(chunk is None or chunk.physical_type == "INT96" for chunk in chunks):
             return {"numRecords": footer.num_rows}
@@ -304,13 +306,6 @@ def _delta_statistics(footer: pq.FileMetaData, indexed: Sequence[str]) -> dict[s
         "maxValues": _format_bounds(maximums),
         "nullCount": null_counts,
     }
-
-
-def _column_statistics(footer: pq.FileMetaData, name: str) -> list[pq.Statistics]:
-    """Return a column's statistics in each row group that has rows."""
-    index = footer.schema.names.index(name)
-    groups = map(footer.row_group, range(footer.num_row_groups))
-    return [group.column(index).statistics for group in groups if group.num_rows]
 
 
 def _format_bounds(bounds: Mapping[str, Any]) -> dict[str, Any]:

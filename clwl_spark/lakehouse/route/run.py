@@ -49,10 +49,10 @@ from clwl_spark.lakehouse.route.engines.choose import (
 from clwl_spark.lakehouse.route.engines.embedded import EmbeddedEngine
 from clwl_spark.lakehouse.route.engines.plans import FactsCache, PlanProvider
 from clwl_spark.lakehouse.route.engines.spark import (
+    SPARK,
     CheckpointLostError,
     EarlierBatchError,
     RowsHiddenError,
-    SparkEngine,
     cannot_resume_error,
     route_batch,
 )
@@ -290,7 +290,7 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
     takes_new_messages = not run.resumed and run.restates is None
     if takes_new_messages and is_all_routed(call.lake, run):
         runs_embedded = requires_embedded(call.lake, call.options.engine)
-        return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SparkEngine.name)
+        return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SPARK)
 
     # Only a resumed run has a `binding_ttl` yet. The rest of its results must match those stored.
     if run.binding_ttl is not None:
@@ -338,7 +338,12 @@ def _route_stream(call: _Call, run: Run, rule_set: RuleSet, *, regroups: bool) -
     if can_switch and has_large_state(call.lake):
         call = replace(call, options=replace(call.options, operator=NO_OPERATOR))
     run = _with_checkpoint(call, run, regroups=regroups)
-    run = _with_expected_end(call.lake, run)
+    # The claim records the likely end of the batch. If it does end there, the run's row need not be
+    # written again, which saves Spark jobs.
+    if not run.resumed and call.lake.backend.needs_jobs and run.taken is not None:
+        newest = newest_mark(call.lake)
+        if newest and newest.table_id == run.taken.table_id:
+            run = replace(run, expected=newest)
     claim(call.lake, run)
     summary = _route_until_checkpoint_works(call, run, rule_set)
     if summary.batch_id is None:  # The stream had no messages.
@@ -364,20 +369,6 @@ def _route_until_checkpoint_works(call: _Call, run: Run, rule_set: RuleSet) -> R
                 raise
             run = _with_new_checkpoint(run, call.options.operator)
             update_claim(call.lake, run)
-
-
-def _with_expected_end(lake: Lake, run: Run) -> Run:
-    """Return a new run with the current version of `messages` as the likely end of its batch.
-
-    The claim records that version. If the batch does end there, the run's row need not be written
-    again, which saves Spark jobs. A resumed run is returned as it is.
-    """
-    if run.resumed or not lake.backend.needs_jobs or run.taken is None:
-        return run
-    newest = newest_mark(lake)
-    if newest and newest.table_id == run.taken.table_id:
-        return replace(run, expected=newest)
-    return run
 
 
 def _with_checkpoint(call: _Call, run: Run, *, regroups: bool) -> Run:

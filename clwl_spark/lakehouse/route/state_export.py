@@ -43,6 +43,7 @@ from clwl_spark.routing.state import (
     serialize_state,
 )
 from clwl_spark.routing.stored_bindings import StoredBindings
+from clwl_spark.rows import without_nulls
 from clwl_spark.snapshots.catalog import run_semantics
 from clwl_spark.tables import BALANCE_HISTORY, ROUTER_MEMORY, SAVED_STATES
 from clwl_spark.tables import columns as c
@@ -133,7 +134,7 @@ class TransferredState:
 
     def to_json(self) -> dict[str, Any]:
         """Return the results in the document of `clwl state export|import --json`."""
-        return {name: value for name, value in asdict(self).items() if value is not None}
+        return without_nulls(asdict(self))
 
 
 def export_routing_state(lake: Lake, file: Path) -> TransferredState:
@@ -182,9 +183,29 @@ def import_routing_state(
     lake.create(WRITTEN)
     with one_runner(lake):
         semantics = run_semantics(metadata)
-        replaced = _write_imported(lake, states, semantics, wanted, replace=replace)
+        last_run = newest_run(lake)
+        old_states = states_in(current_state_rows(lake))
+        _require_same_semantics(lake, last_run, semantics, wanted)
+        if not replace and (last_run is not None or old_states):
+            qmgrs = counted(len(old_states), "queue manager")
+            raise LakeStateError(
+                f"lake {lake.root} has routing state for {qmgrs} already: use --replace to "
+                "overwrite it, or import into a lake that was never routed"
+            )
+        batch_id = NO_BATCH
+        if last_run is not None:
+            _require_finished_run(lake, last_run)
+            require_no_losses(lake)
+            batch_id = state_batch_id(lake)
+            # Spark's checkpoint and the saved states belong to the history that is being replaced.
+            detach_checkpoint(lake, last_run)
+            lake.delete_period(SAVED_STATES.name, None)
+        _replace_states(lake, ROUTER_MEMORY.name, state_rows(lake, batch_id, states), old_states)
+        _replace_states(lake, BALANCE_HISTORY.name, history_rows(lake, states), old_states)
+        # Record the first batch that starts from these states, and their semantics.
+        mark_imported(lake, semantics, batch_id + 1)
     return TransferredState(
-        str(file), **semantics.to_json(), queue_managers=len(states), replaced=replaced
+        str(file), **semantics.to_json(), queue_managers=len(states), replaced=len(old_states)
     )
 
 
@@ -198,39 +219,6 @@ def _without_span(payload: bytes, qmgr: str) -> bytes:
     # Of the puts that were forwarded to it, only their number is kept.
     state.forwarded = Forwarded(state.forwarded.arrivals)
     return serialize_state(state)
-
-
-def _write_imported(
-    lake: Lake,
-    states: dict[str, bytes],
-    semantics: Semantics,
-    requested: SemanticsOptions,
-    *,
-    replace: bool,
-) -> int:
-    """Replace the lake's routing states with imported ones; return how many it had before.
-
-    `semantics` are those of the imported states, and `requested` those that the user has
-    configured. Without `replace`, it raises if the lake has been routed or has a state.
-    """
-    last_run = newest_run(lake)
-    old_states = states_in(current_state_rows(lake))
-    _require_same_semantics(lake, last_run, semantics, requested)
-    if not replace:
-        _require_never_routed(lake, last_run, old_states)
-    batch_id = NO_BATCH
-    if last_run is not None:
-        _require_finished_run(lake, last_run)
-        require_no_losses(lake)
-        batch_id = state_batch_id(lake)
-        # Spark's checkpoint and the saved states belong to the history that is being replaced.
-        detach_checkpoint(lake, last_run)
-        lake.delete_period(SAVED_STATES.name, None)
-    _replace_states(lake, ROUTER_MEMORY.name, state_rows(lake, batch_id, states), old_states)
-    _replace_states(lake, BALANCE_HISTORY.name, history_rows(lake, states), old_states)
-    # Record the first batch that starts from these states, and their semantics.
-    mark_imported(lake, semantics, batch_id + 1)
-    return len(old_states)
 
 
 def _replace_states(lake: Lake, table: str, rows: pa.Table, before: dict[str, bytes]) -> None:
@@ -282,21 +270,6 @@ def _require_same_semantics(
         raise LakeStateError(
             f"cannot import this routing state: it was created with {imported}, but lake "
             f"{lake.root} uses {current}. Import it into a new lake with matching settings"
-        )
-
-
-def _require_never_routed(
-    lake: Lake, last: dict[str, Any] | None, before: dict[str, bytes]
-) -> None:
-    """Raise if importing a round-robin state would overwrite one, or follow earlier routing.
-
-    `before` has the lake's present states.
-    """
-    if last is not None or before:
-        raise LakeStateError(
-            f"lake {lake.root} has routing state for {counted(len(before), 'queue manager')} "
-            "already: use --replace to overwrite it, or import into a lake that was "
-            "never routed"
         )
 
 

@@ -161,7 +161,7 @@ def unreported_changes(
         delivery: the load ID of the job's feed and period. Another one's verdict is not repeated.
         may_repeat: False if the job's input shows that it is not a rerun of the last job.
     """
-    entries = _entries(lake)
+    entries = lake.in_memory(JOB_JOURNAL.name).sort_by("entry_id").to_pylist()
     runs = _finished_runs(lake)
     changes = _changes_after(lake, entries, runs, delivery)
     last_report = entries[-1]
@@ -292,10 +292,6 @@ def _new_part(run: Row) -> Row:
         "outcomes": min(run[NEW_MESSAGES] or 0, run["outcomes"] or 0),
         "rejected": 0,
     }
-
-
-def _entries(lake: Lake) -> list[Row]:
-    return list(lake.in_memory(JOB_JOURNAL.name).sort_by("entry_id").to_pylist())
 
 
 def _append(lake: Lake, entry: Row) -> None:

@@ -405,8 +405,7 @@ def _rows_written(lake: Lake, table: str, before: float = math.inf) -> int:
 def _not_expired(lake: Lake, table: str) -> tuple[int, ...]:
     """Return the finished batches that wrote to a table too recently for it to have forgotten."""
     limit = _expired_before(lake, table)
-    runs = lake.in_memory(RUNS.name, names=[BATCH, "started_at"])
-    expired = runs.filter(pc.field("started_at") <= limit)[BATCH].to_pylist()
+    expired = lake.in_memory(RUNS.name).filter(pc.field("started_at") <= limit)[BATCH].to_pylist()
     return finished_batches_after(lake, max(expired, default=NO_BATCH), table)
 
 

@@ -101,7 +101,18 @@ def begin_run(
     """
     last = newest_run(lake)
     if last is None:
-        run = _first_run(lake, requested)
+        # A lake's first run has the semantics of its imported state, if there is one.
+        imported = imported_semantics(lake)
+        if imported is not None:
+            _require_same_semantics(lake, imported, requested)
+        run = Run(
+            run_id=uuid.uuid4().hex,
+            batch_id=0,
+            refs=(),
+            semantics=imported or requested.or_those(NEWEST),
+            router_id=f"{BUCKETS}-{uuid.uuid4().hex}",
+            started_at=datetime.now(UTC),
+        )
     else:
         _require_same_semantics(lake, run_semantics(last), requested)
         if last[c.STATUS] == RUNNING:
@@ -120,21 +131,6 @@ def begin_run(
         memory_version=lake.version(ROUTER_MEMORY.name),
         outcomes_version=None if duplicates == Duplicates.KEEP else lake.version(OUTCOMES.name),
         duplicates_by_id=duplicates == Duplicates.BY_ID,
-    )
-
-
-def _first_run(lake: Lake, requested: SemanticsOptions) -> Run:
-    """Build the record of a lake's first run, with the semantics of its imported state if any."""
-    imported = imported_semantics(lake)
-    if imported is not None:
-        _require_same_semantics(lake, imported, requested)
-    return Run(
-        run_id=uuid.uuid4().hex,
-        batch_id=0,
-        refs=(),
-        semantics=imported or requested.or_those(NEWEST),
-        router_id=f"{BUCKETS}-{uuid.uuid4().hex}",
-        started_at=datetime.now(UTC),
     )
 
 
@@ -406,6 +402,10 @@ def abandon(lake: Lake, run: Run) -> None:
 def _build_row(
     lake: Lake, run: Run, summary: RunSummary, status: str, stream: Mapping[str, int] | None = None
 ) -> pa.Table:
+    snapshot_ids = _snapshot_ids(run.refs)
+    omitted = run.omitted_snapshots
+    end = run.upto or run.taken
+    semantics = run.semantics
     row = {
         c.RUN_ID: run.run_id,
         _BATCH: run.batch_id,
@@ -416,22 +416,7 @@ def _build_row(
         "engine": summary.engine if status == DONE else None,
         "versions": list(_library_versions().items()),
         _STREAM: list(stream.items()) if stream else None,
-        **_input_cells(run),
-        **_setting_cells(run),
-        **_result_cells(run, summary),
-    }
-    return pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name))
-
-
-def _input_cells(run: Run) -> dict[str, Any]:
-    """Return the cells of `runs` that say which snapshots, messages and state a run uses.
-
-    `messages_from` and `messages_version` are the marks at which its batch starts and ends.
-    """
-    snapshot_ids = _snapshot_ids(run.refs)
-    omitted = run.omitted_snapshots
-    end = run.upto or run.taken
-    return {
+        # The snapshots, messages and state that the run uses.
         "snapshots": snapshot_ids[omitted:],
         OMITTED_SNAPSHOTS: omitted or None,
         OMITTED_HASH: omitted_hash(snapshot_ids[:omitted]),
@@ -448,12 +433,7 @@ def _input_cells(run: Run) -> dict[str, Any]:
         "outcomes_version": run.outcomes_version,
         _BY_ID: run.duplicates_by_id,
         _CHECKPOINT: run.checkpoint or None,
-    }
-
-
-def _setting_cells(run: Run) -> dict[str, Any]:
-    semantics = run.semantics
-    return {
+        # Its settings.
         "algorithm": semantics.algorithm.value,
         "null_open_id": semantics.null_open_id.value if semantics.shares_null_opens else None,
         DYNAMIC_PREFIXES: list(semantics.dynamic_prefixes),
@@ -462,11 +442,7 @@ def _setting_cells(run: Run) -> dict[str, Any]:
         "message_exit": run.message_exit,
         "binding_ttl": run.binding_ttl,
         HOP_LIMIT: run.hop_limit or None,
-    }
-
-
-def _result_cells(run: Run, summary: RunSummary) -> dict[str, Any]:
-    return {
+        # Its results.
         "messages": summary.messages,
         "outcomes": summary.outcomes,
         "rejected": summary.rejected,
@@ -480,6 +456,7 @@ def _result_cells(run: Run, summary: RunSummary) -> dict[str, Any]:
         NEWEST_PUT_TIME: _time_or_null(run.newest_put_time, unset=FIRST),
         STALE_FROM: _time_or_null(run.stale_from, unset=LAST),
     }
+    return pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name))
 
 
 def _time_or_null(micros: int, *, unset: int) -> datetime | None:

@@ -22,7 +22,7 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.runs import finished_runs, last_restatement
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.listing import KnownSnapshots, known_snapshots
+from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -131,8 +131,7 @@ def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], re
 
 
 def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
-    if changes:
-        lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
+    lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
 
 
 @contextmanager
@@ -258,50 +257,26 @@ def _changed_snapshots(lake: Lake, runs: Sequence[Row]) -> Iterator[StaleCause]:
         run[BATCH]: to_epoch_micros(run[NEWEST_PUT_TIME]) for run in runs if run[NEWEST_PUT_TIME]
     }
     for group in known_snapshots(lake, runs[0][BATCH]):
-        newest_puts = _NewestPuts(group, newest_by_batch)
+        # Each run of a group knew the first n of its names, for some n. Item n is the newest put of
+        # the runs that knew exactly n names, and then of those that knew at most n.
+        by_count = [FIRST] * (len(group.names) + 1)
+        for batch_id, count in group.counts.items():
+            by_count[count] = max(by_count[count], newest_by_batch.get(batch_id, FIRST))
+        up_to_count = list(accumulate(by_count, max))
+
+        positions = {name: position for position, name in enumerate(group.names)}
         for head in catalog.ordered:
+            # A run knew the snapshot only if it knew more names than this.
+            names_before = positions.get(head.snapshot_id, len(group.names))
             if head.is_valid:
                 change = "arrived"
-                newest_put = newest_puts.routed_without(head.snapshot_id)
+                newest_put = up_to_count[names_before]
             else:
                 change = "was withdrawn"
-                newest_put = newest_puts.routed_with(head.snapshot_id)
+                newest_put = max(by_count[names_before + 1 :], default=FIRST)
             if head.valid_from is not None and newest_put > FIRST and head.valid_from <= newest_put:
                 reason = f"snapshot {head.snapshot_id} {change} after later puts were routed"
                 yield StaleCause(from_epoch_micros(head.valid_from), reason)
-
-
-class _NewestPuts:
-    """Finds the newest put that was routed with a snapshot, or without it; FIRST if there is none.
-
-    It covers a group of runs between which snapshots were only added at the end. So each run knew
-    the first n of the group's snapshot names, for some n.
-    """
-
-    def __init__(self, group: KnownSnapshots, newest_by_batch: Mapping[int, int]) -> None:
-        self._name_count = len(group.names)
-        self._positions = {name: position for position, name in enumerate(group.names)}
-        # Item n is the newest put of the runs that knew exactly n names.
-        self._by_count = [FIRST] * (self._name_count + 1)
-        for batch_id, count in group.counts.items():
-            self._by_count[count] = max(self._by_count[count], newest_by_batch.get(batch_id, FIRST))
-        # Item n is that of the runs that knew at most n.
-        self._up_to_count = list(accumulate(self._by_count, max))
-
-    def routed_without(self, snapshot_id: str) -> int:
-        """Return the newest put time of the runs that did not know a snapshot."""
-        return self._up_to_count[self._names_before(snapshot_id)]
-
-    def routed_with(self, snapshot_id: str) -> int:
-        """Return the newest put time of the runs that knew a snapshot."""
-        return max(self._by_count[self._names_before(snapshot_id) + 1 :], default=FIRST)
-
-    def _names_before(self, snapshot_id: str) -> int:
-        """Return a snapshot's index among the group's names; their number if it is not listed.
-
-        A run knew the snapshot only if it knew more names than that.
-        """
-        return self._positions.get(snapshot_id, self._name_count)
 
 
 def _covered_rejects(lake: Lake) -> Iterator[StaleCause]:

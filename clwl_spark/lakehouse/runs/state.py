@@ -170,19 +170,15 @@ def history_rows(lake: Lake, states: Mapping[str, bytes]) -> pa.Table:
     return pa.concat_tables(tables)
 
 
-def unpack_states(data: bytes) -> dict[str, bytes]:
-    """Split the serialized round-robin state of a group of queue managers into one for each."""
-    # This version of the state does not need the group's name, so it is left blank.
-    return unpack_bucket_state("", STATE_VERSION, data)
-
-
 def unpack_state_batches(
     batch_id: int, batches: Iterator[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
     """Turn Arrow batches of packed routing states into a `router_memory` row per sender."""
     for batch in batches:
         for data in batch.column(0):
-            yield from _build_state_rows(batch_id, unpack_states(data.as_py())).to_batches()
+            # This version of the state does not need the group's name, so it is left blank.
+            states = unpack_bucket_state("", STATE_VERSION, data.as_py())
+            yield from _build_state_rows(batch_id, states).to_batches()
 
 
 POSITION_COLUMNS: Final = (c.PUT_SEQ, AFTER_SEQ, FIRST_PUT_TIME, c.PUT_TIME)
@@ -329,8 +325,7 @@ def _forwarded_arrivals(payload: bytes) -> int:
 
 def initial_states(lake: Lake) -> dict[str, bytes]:
     """Return the routing states that were imported before the lake's first batch, if any."""
-    first_run = lake.in_memory(RUNS.name, _BATCH, [0], names=["memory_version"])
-    versions = first_run["memory_version"].to_pylist()
+    versions = lake.in_memory(RUNS.name, _BATCH, [0])["memory_version"].to_pylist()
     if not any(versions):  # At version 0 the table is still empty.
         return {}
     return states_in(_state_rows_as_of(lake, versions[0]))

@@ -57,8 +57,7 @@ def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOption
 
 def _mark_all_stale(lake: Lake) -> None:
     """Mark the results of all puts that can still be routed again as stale."""
-    first_puts = lake.in_memory(RUNS.name, names=[OLDEST_PUT_TIME])[OLDEST_PUT_TIME]
-    first_put = pc.min(first_puts).as_py()
+    first_put = pc.min(lake.in_memory(RUNS.name)[OLDEST_PUT_TIME]).as_py()
     if first_put is None:
         return
     oldest_kept = horizon(lake)

@@ -137,21 +137,17 @@ class _ClockEvidence:
 
     def _add_stamps(self, text: str, name: str, dumps: Collection[Dump]) -> None:
         """Note a file's stamps for the queue managers of its runmqsc sessions and dumps."""
-        stamps = _absolute_stamps(text)
+        # Only the times that name their offset from UTC count.
+        times = []
+        for stamp in HEADING.findall(text):
+            with suppress(ValueError):
+                times.append(datetime.fromisoformat(stamp))
+        stamps = [time for time in times if time.tzinfo]
         if not stamps:
             return
         named_qmgrs = set(_SESSION.findall(text)).union(*(dump.qmgrs for dump in dumps))
         for qmgr in named_qmgrs or [PurePath(name).stem]:
             self.stamps[qmgr] += stamps
-
-
-def _absolute_stamps(text: str) -> list[datetime]:
-    """Return the times in comment lines that name their offset from UTC."""
-    stamps = []
-    for stamp in HEADING.findall(text):
-        with suppress(ValueError):
-            stamps.append(datetime.fromisoformat(stamp))
-    return [stamp for stamp in stamps if stamp.tzinfo]
 
 
 def _matching_offsets(header: datetime, stamps: Collection[datetime]) -> set[timedelta]:

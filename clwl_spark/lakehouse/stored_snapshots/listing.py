@@ -7,7 +7,7 @@ its own list against the previous row without reading any earlier row.
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from functools import reduce
 from itertools import takewhile
@@ -61,16 +61,9 @@ class SnapshotEntry:
 
     def to_json(self) -> dict[str, Any]:
         return {
-            "snapshot_id": self.snapshot_id,
+            **asdict(self),
             "valid_from": optional_timestamp(self.valid_from),
-            "status": self.status,
-            "being_written": self.being_written,
-            "source": self.source,
-            "base": self.base,
-            "base_changed": self.base_changed,
             "loaded_at": optional_timestamp(self.loaded_at),
-            "rows": self.rows,
-            "replaced_by": self.replaced_by,
         }
 
 
@@ -78,38 +71,29 @@ def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     """Return all snapshots, in the order in which they come into force."""
     counts = _count_rows(lake)
     heads = {head[c.SNAPSHOT_ID]: head for head in lake.in_memory(SNAPSHOTS.name).to_pylist()}
-    # The catalog is read separately, so it can have a snapshot that was written meanwhile.
-    return [
-        _entry_of(head.snapshot_id, heads, counts, head.replaced_by)
-        for head in snapshot_catalog(lake, or_empty=True).ordered
-        if head.snapshot_id in heads
-    ]
-
-
-def _entry_of(
-    snapshot_id: str,
-    heads: Mapping[str, Row],
-    counts: Mapping[tuple[str, str], int],
-    replaced_by: str | None,
-) -> SnapshotEntry:
-    """Describe a snapshot. `counts` has the number of rows by snapshot and table."""
-    head = heads[snapshot_id]
-    base = heads.get(head[c.BASE], {})
-    base_changed = has_base_changed(
-        head[c.LOADED_AT], head[c.BASE_LOADED_AT], base.get(c.LOADED_AT)
-    )
-    return SnapshotEntry(
-        snapshot_id=snapshot_id,
-        valid_from=head[c.VALID_FROM],
-        status=head[c.STATUS],
-        being_written=bool(head[c.BEING_WRITTEN]),
-        source=head[c.SOURCE],
-        base=head[c.BASE],
-        base_changed=base_changed,
-        loaded_at=head[c.LOADED_AT],
-        rows={table: counts.get((snapshot_id, table), 0) for table in WRITABLE},
-        replaced_by=replaced_by,
-    )
+    entries = []
+    for listed in snapshot_catalog(lake, or_empty=True).ordered:
+        head = heads.get(listed.snapshot_id)
+        # The catalog is read separately, so it can have a snapshot that was written meanwhile.
+        if head is None:
+            continue
+        base_loaded_at = heads.get(head[c.BASE], {}).get(c.LOADED_AT)
+        entry = SnapshotEntry(
+            snapshot_id=listed.snapshot_id,
+            valid_from=head[c.VALID_FROM],
+            status=head[c.STATUS],
+            being_written=bool(head[c.BEING_WRITTEN]),
+            source=head[c.SOURCE],
+            base=head[c.BASE],
+            base_changed=has_base_changed(
+                head[c.LOADED_AT], head[c.BASE_LOADED_AT], base_loaded_at
+            ),
+            loaded_at=head[c.LOADED_AT],
+            rows={table: counts.get((listed.snapshot_id, table), 0) for table in WRITABLE},
+            replaced_by=listed.replaced_by,
+        )
+        entries.append(entry)
+    return entries
 
 
 def derived_snapshots(lake: Lake, snapshot_id: str) -> tuple[str, ...]:
@@ -320,8 +304,12 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
     # and replaces the rest with those that it lists.
     for run in _runs_needed_from(lake, first):
         batch_id = run[_BATCH]
-        is_consecutive = batch_id - 1 in counts
-        omitted_count, listed = _listed_by(lake, run, names, follows_previous_run=is_consecutive)
+        omitted_count = run[OMITTED_SNAPSHOTS] or 0
+        listed = run[_LISTED] or []
+        if omitted_count and batch_id - 1 not in counts and not omits_start_of(run, names):
+            # The previous row is missing, so the current snapshots supply the omitted names.
+            omitted_count = 0
+            listed = [*_require_omitted(lake, run), *listed]
 
         # A run that does more than add names at the end starts a new list.
         replaced = names[omitted_count:]
@@ -335,22 +323,6 @@ def known_snapshots(lake: Lake, first: int = 0) -> list[KnownSnapshots]:
     if not counts:
         return []
     return [KnownSnapshots(tuple(names), counts), *reversed(earlier_lists)]
-
-
-def _listed_by(
-    lake: Lake, run: Row, previous_names: Sequence[str], *, follows_previous_run: bool
-) -> tuple[int, list[str]]:
-    """Return a run's full list of snapshots as (n, rest): the first n `previous_names`, then rest.
-
-    `previous_names` is the full list of the last row before it. `follows_previous_run` means that
-    no row between the two is missing.
-    """
-    omitted_count = run[OMITTED_SNAPSHOTS] or 0
-    listed = run[_LISTED] or []
-    if not omitted_count or follows_previous_run or omits_start_of(run, previous_names):
-        return omitted_count, listed
-    # The previous row is missing, so the omitted names have to come from the current snapshots.
-    return 0, [*_require_omitted(lake, run), *listed]
 
 
 def _runs_needed_from(lake: Lake, first_batch: int) -> Iterator[Row]:

@@ -106,17 +106,9 @@ def parse_sql_file(content: str, file: str) -> SqlFile:
     """
     lines = content.splitlines()
     header_lines = list(takewhile(lambda line: line.startswith("--"), lines))
-    header = _parse_header(header_lines, file)
-    sql = "\n".join(lines[len(header_lines) :]).strip().rstrip(";").rstrip()
-    if not sql:
-        raise QuestionFileError(file, "there is no query")
-    return SqlFile(header, sql)
-
-
-def _parse_header(lines: Iterable[str], file: str) -> dict[str, str]:
     header: dict[str, str] = {}
     key = ""
-    for number, line in enumerate(lines, 1):
+    for number, line in enumerate(header_lines, 1):
         keyed = _KEYED.fullmatch(line.rstrip())
         continued = _CONTINUED.fullmatch(line.rstrip())
         if keyed:
@@ -128,7 +120,10 @@ def _parse_header(lines: Iterable[str], file: str) -> dict[str, str]:
             header[key] += f" {continued['value']}"
         else:
             raise QuestionFileError(file, f"line {number} is not 'key: value': {line}")
-    return header
+    sql = "\n".join(lines[len(header_lines) :]).strip().rstrip(";").rstrip()
+    if not sql:
+        raise QuestionFileError(file, "there is no query")
+    return SqlFile(header, sql)
 
 
 def parse_view(name: str, content: str) -> View:

@@ -14,13 +14,12 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
-from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
 from clwl_spark.mq.algorithm.walk import NO_NODE
 from clwl_spark.mq.vocabulary import PlanKind
-from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, table_from_tuples
 from clwl_spark.routing.links.channel_handles import ChannelUse, Instance, Place, idle_limit
 from clwl_spark.routing.links.hops import LEG_RESULT, UNKNOWN_ROUTE, HopReader, LegRow
 from clwl_spark.routing.links.leg_cases import (
@@ -265,7 +264,12 @@ class LegGraph:
         return with_later_hops(network, self._plans.unplanned(requests))
 
     def _chosen_departures(self, plans: BucketPlans, new_nodes: range) -> list[Departure]:
-        in_force = self._plans_in_force(plans, new_nodes)
+        nodes = self.nodes[new_nodes.start : new_nodes.stop]
+        requests = {node.request for node in nodes}
+        plan_of = {request: plans.index[spark_hash(request)] for request in requests}
+        head_plans = np.array([plan_of[node.request] for node in nodes], np.int32)
+        times = np.array([self._refs[node.position].valid_from for node in nodes], np.int64)
+        in_force = plans.steps.at(head_plans, times)
         self.plan_ids += plans.plans[c.PLAN_ID].take(in_force).to_pylist()
         plan_lists = _PlanLists(plans)
 
@@ -277,16 +281,15 @@ class LegGraph:
                 continue
             if (to_widen := self._note_bindings(index, plan, plan_lists)) is not None:
                 sets_to_widen[self.plan_ids[index]].append(to_widen)
-        self._add_candidates(sets_to_widen)
+        # Each set gains all routes that its plan may have chosen at another time.
+        rows = self._plans.tables.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(sets_to_widen))
+        keys = as_tuples(rows.select([c.PLAN_ID, c.ELIMINATED_BY]))
+        routes = as_tuples(rows.select(ROUTE_SCHEMA.names))
+        for (plan_id, eliminated_by), route in zip(keys, routes, strict=True):
+            if eliminated_by not in _OTHER_CLUSTER_RULES:
+                for route_set in sets_to_widen[plan_id]:
+                    route_set.add(route)
         return departures
-
-    def _plans_in_force(self, plans: BucketPlans, indexes: range) -> NDArray[np.int32]:
-        nodes = self.nodes[indexes.start : indexes.stop]
-        requests = {node.request for node in nodes}
-        plan_of = {request: plans.index[spark_hash(request)] for request in requests}
-        head_plans = np.array([plan_of[node.request] for node in nodes], np.int32)
-        times = np.array([self._refs[node.position].valid_from for node in nodes], np.int64)
-        return plans.steps.at(head_plans, times)
 
     def _note_bindings(self, index: int, plan: int, plans: "_PlanLists") -> set[Route] | None:
         """Note whether messages can be bound on a node, and to which routes.
@@ -312,16 +315,6 @@ class LegGraph:
                 bindable.add(UNKNOWN_ROUTE)
                 return bindable
         return None
-
-    def _add_candidates(self, route_sets: Mapping[int, Sequence[set[Route]]]) -> None:
-        """Add to sets of routes, by plan ID, all those that it may have chosen at another time."""
-        rows = self._plans.tables.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, list(route_sets))
-        keys = as_tuples(rows.select([c.PLAN_ID, c.ELIMINATED_BY]))
-        routes = as_tuples(rows.select(ROUTE_SCHEMA.names))
-        for (plan_id, eliminated_by), route in zip(keys, routes, strict=True):
-            if eliminated_by not in _OTHER_CLUSTER_RULES:
-                for route_set in route_sets[plan_id]:
-                    route_set.add(route)
 
     def _evaluate(
         self, plans: BucketPlans, departures: Sequence[Departure], *, is_last: bool
@@ -368,7 +361,7 @@ class LegGraph:
             np.array([departure.is_bound for departure in departures]),
         )
         answers = decode_dictionaries(answer_codes.answers(codes))
-        columns = dict(zip(answers.column_names, answers.columns, strict=True))
+        columns = columns_of(answers)
         columns[c.SNAPSHOT_ID] = [self._refs[node.position].snapshot_id for node in nodes]
         columns[HOP] = pa.array([node.hop for node in nodes], pa.int32())
         return plans.with_requests(pa.table(columns))

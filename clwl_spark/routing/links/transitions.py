@@ -157,7 +157,13 @@ def plan_walk(  # noqa: PLR0913
     graph = LegGraph(plans, refs, reader, hops, ahead)
     for place, route in _stored_routes(bound, puts, is_ahead=ahead is not None):
         graph.bindable_routes[place].add(route)
-    start_rows = _add_first_nodes(graph, _first_nodes(puts.rows, refs, limits), limits)
+    plan_id_of = cache(spark_hash)
+    rows = []
+    for node in _first_nodes(puts.rows, refs, limits):
+        exceeded = bisect_left(limits, node.length)
+        index = graph.add(node)
+        rows.append((plan_id_of(node.request), node.position, node.options, exceeded, index))
+    start_rows = np.array(rows, np.int64).reshape(-1, 5)
     graph.complete()
 
     starts = StartMap(puts.class_map(has_hops=True), valid_from_times(refs), limits, start_rows)
@@ -215,18 +221,6 @@ def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[i
                 length = longest_known[request.object_name, exceeded] or limits[exceeded]
             nodes.append(Node(1, position, request, options, length))
     return nodes
-
-
-def _add_first_nodes(
-    graph: LegGraph, nodes: Iterable[Node], limits: Sequence[int]
-) -> NDArray[np.int64]:
-    plan_id_of = cache(spark_hash)
-    rows = []
-    for node in nodes:
-        exceeded = bisect_left(limits, node.length)
-        index = graph.add(node)
-        rows.append((plan_id_of(node.request), node.position, node.options, exceeded, index))
-    return np.array(rows, np.int64).reshape(-1, 5)
 
 
 def _build_table(

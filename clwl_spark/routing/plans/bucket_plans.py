@@ -447,8 +447,11 @@ def _settle_choices(
     choice = candidates[_CHOICE].to_numpy()
     takes, is_local_only = _find_local_choices(plans, candidates, first_choice)
     put_reason = pc.fill_null(candidates[c.PUT_REASON], 0).to_numpy()
-    # The least reason code is 0 as soon as one route succeeds.
-    fails = _min_by_choice(put_reason, choice, len(takes))
+    # The least reason code is 0 as soon as one route succeeds. `choice` is sorted.
+    fails = np.zeros(len(takes), np.int32)
+    if put_reason.any():
+        present, first = np.unique(choice, return_index=True)
+        fails[present] = np.minimum.reduceat(put_reason, first)
     can_succeed = fails == 0
     return _SettledChoices(
         takes=pc.if_else(pa.array(can_succeed), takes, None),
@@ -530,17 +533,6 @@ def _is_publication(plans: pa.Table) -> NDArray[np.bool_]:
     opens_topic = pc.equal(plans[c.OBJECT_TYPE], ObjectType.TOPIC.value)
     resolves_to_topic = pc.equal(plans[c.KIND], PlanKind.TOPIC.value)
     return np.array(pc.or_(opens_topic, resolves_to_topic), np.bool_)
-
-
-def _min_by_choice(
-    values: NDArray[np.int32], choice: NDArray[np.int64], choice_count: int
-) -> NDArray[np.int32]:
-    """Return the least value of each choice, or 0 if it has none. `choice` must be sorted."""
-    least = np.zeros(choice_count, np.int32)
-    if values.any():
-        present, first = np.unique(choice, return_index=True)
-        least[present] = np.minimum.reduceat(values, first)
-    return least
 
 
 def _number_channels(sender: NDArray[np.int64], routes: pa.Table) -> NDArray[np.int64]:

@@ -24,7 +24,7 @@ from pyspark.sql.types import StringType, StructField, StructType
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, table_from_tuples
 from clwl_spark.routing.paths.model import ANY_QUEUE
 from clwl_spark.routing.planning.facts import PLANNED_IN, PLANS, parse_facts
 from clwl_spark.routing.planning.name_classes import (
@@ -190,7 +190,7 @@ def _classify_rows(
     rows_of_role = distinct[f"{ROW}_list"].combine_chunks().take(request_index)
     repeated = puts.take(rows_of_role.flatten())
     role_of_row = rows_of_role.value_parent_indices()
-    columns = _columns_of(repeated)
+    columns = columns_of(repeated)
     for name, column in zip((*NAMES, _PLACEHOLDER, _ROLE), role_columns, strict=True):
         columns[name] = column.take(role_of_row)
     return pa.table(columns)
@@ -227,10 +227,6 @@ def _keep_members_or_classes(classes: NameClasses, classified: pa.Table) -> Dist
     has_many_members = pc.field(_PLACEHOLDER).isin(pa.array(large, pa.string()))
     kept = classified.filter(is_class == has_many_members).drop_columns([_PLACEHOLDER, _ROLE])
     return DistinctPuts(_merge_equal_puts(kept), classes if large else None)
-
-
-def _columns_of(rows: pa.Table) -> dict[str, Any]:
-    return dict(zip(rows.column_names, rows.columns, strict=True))
 
 
 def _merge_equal_puts(rows: pa.Table) -> pa.Table:
@@ -360,7 +356,7 @@ def with_real_names(rows: pa.Table, placeholders: pa.Table, names: pa.Table) -> 
     All three tables have the same length. The last two have the NAMES of the first put, in its
     plan and in its message. `rows` needs the whole request, with PLANNED_IN for its snapshot.
     """
-    columns = _columns_of(rows)
+    columns = columns_of(rows)
     has_new_request = pa.repeat(False, rows.num_rows)
     for name, targets in RENAMED.items():
         placeholder = placeholders[name].cast(pa.string())
@@ -492,7 +488,7 @@ def copy_for_members(rows: pa.Table, plans: pa.Table, members: pa.Table) -> pa.T
     copies = rows.take(pairs[ROW])
     classes = plans.select(NAMES).take(pc.index_in(pairs[CLASS_ID], plans[c.PLAN_ID]))
 
-    columns = _columns_of(copies)
+    columns = columns_of(copies)
     for name in columns.keys() & {c.PLAN_ID, *NAMES}:
         columns[name] = real[name]
     for name in columns.keys() & _MAY_BE_PLACEHOLDER:

@@ -275,7 +275,13 @@ class InMemoryPlans:
         available = None
         if has_state and not is_complete:
             senders = {request.qmgr for request in requests.values()}
-            available = self._channel_availability(senders, refs)
+            new_senders = [sender for sender in senders if sender not in self._available]
+            if new_senders:
+                hashes = self._read_available_channels(new_senders, refs)
+                for sender in new_senders:
+                    by_snapshot = (hashes.get((ref.snapshot_id, sender), ()) for ref in refs)
+                    self._available[sender] = list(encode_availability(by_snapshot))
+            available = self._available
         scope = PlanScope(
             snapshots=[ref.snapshot_id for ref in refs],
             plan_ids=frozenset(requests),
@@ -287,17 +293,6 @@ class InMemoryPlans:
         with releasing():
             facts: pa.Table = gather_facts(self.tables, scope).facts
         return facts
-
-    def _channel_availability(
-        self, senders: Collection[str], refs: Sequence[SnapshotRef]
-    ) -> Availability:
-        new_senders = [sender for sender in senders if sender not in self._available]
-        if new_senders:
-            hashes = self._read_available_channels(new_senders, refs)
-            for sender in new_senders:
-                by_snapshot = (hashes.get((ref.snapshot_id, sender), ()) for ref in refs)
-                self._available[sender] = list(encode_availability(by_snapshot))
-        return self._available
 
     def _read_available_channels(
         self, senders: Collection[str], refs: Sequence[SnapshotRef]

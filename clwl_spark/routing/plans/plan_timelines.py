@@ -19,6 +19,7 @@ import pyarrow.compute as pc
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, ChannelType, status_tier
 from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.routing.plans.snapshot_paths import timeline_heads
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.history_resets import AVAILABLE_TIER
@@ -158,14 +159,8 @@ class PlanTimelines:
     @cached_property
     def heads(self) -> dict[str, str]:
         """The head of each snapshot that changes only channel status."""
-        heads: dict[str, str] = {}
-        head = ""
-        for ref in self.refs:
-            if ref.continues:
-                heads[ref.snapshot_id] = head
-            else:
-                head = ref.snapshot_id
-        return heads
+        heads = timeline_heads(self.refs)
+        return {ref.snapshot_id: heads[ref.snapshot_id] for ref in self.refs if ref.continues}
 
     @cached_property
     def by_head(self) -> dict[str, PlanTimeline]:
@@ -176,7 +171,12 @@ class PlanTimelines:
             self.refs, lambda ref: self.heads.get(ref.snapshot_id, ref.snapshot_id)
         )
 
-        changes = self._read_changes()
+        stored = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, list(self.heads))
+        changes: dict[str, list[_StatusRow]] = defaultdict(list)
+        for change in stored.filter(pc.field(c.TABLE) == CHANNEL_STATUS.name).to_pylist():
+            row = parse_changed_row(CHANNEL_STATUS, change[ROW_KEY], change[ROW_VALUES])
+            is_removed = change[ROW_VALUES] is None
+            changes[change[c.SNAPSHOT_ID]].append(_StatusRow.of(row, is_removed=is_removed))
         changed_channels = {(row.qmgr, row.channel) for rows in changes.values() for row in rows}
         head_rows = self._read_head_statuses(changed_channels)
         return {
@@ -195,15 +195,6 @@ class PlanTimelines:
             if timeline is not None:
                 steps += timeline.steps(plan_id, request, channels.get(plan_id, ()))
         return steps
-
-    def _read_changes(self) -> dict[str, list[_StatusRow]]:
-        changes = self.lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, list(self.heads))
-        by_snapshot: dict[str, list[_StatusRow]] = defaultdict(list)
-        for change in changes.filter(pc.field(c.TABLE) == CHANNEL_STATUS.name).to_pylist():
-            row = parse_changed_row(CHANNEL_STATUS, change[ROW_KEY], change[ROW_VALUES])
-            is_removed = change[ROW_VALUES] is None
-            by_snapshot[change[c.SNAPSHOT_ID]].append(_StatusRow.of(row, is_removed=is_removed))
-        return by_snapshot
 
     def _read_head_statuses(
         self, channels: Collection[tuple[str, str]]

@@ -92,15 +92,14 @@ class SnapshotPaths:
             return paths
         paths = self._open(name)
         self._opened[name] = paths
-        self._close_oldest(is_head=self._is_head(name))
-        return paths
 
-    def _close_oldest(self, *, is_head: bool) -> None:
         # A patch holds little more than its statuses, so many more of them stay open.
+        is_head = self._is_head(name)
         limit = self._max_open if is_head else self._max_open**2
-        same_kind = [name for name in self._opened if self._is_head(name) == is_head]
+        same_kind = [other for other in self._opened if self._is_head(other) == is_head]
         if len(same_kind) > limit:
             del self._opened[same_kind[0]]
+        return paths
 
     def _is_head(self, name: str) -> bool:
         return self.heads.get(name, name) == name

@@ -214,24 +214,22 @@ class AnswerCodes:
         snapshot = plans.snapshot[remote_plan].astype(np.int64)
         pairs = snapshot * channel_count + plans.channel[remote_route]
         _, example, pair_index = np.unique(pairs, return_index=True, return_inverse=True)
-        names = self._look_up_xmitqs(remote_plan[example], remote_route[example])
+        example_plan = remote_plan[example]
+        example_route = remote_route[example]
+        channels = plans.routes[c.CHANNEL].take(pa.array(example_route)).to_pylist()
+        dest_qmgrs = plans.routes[c.DEST_QMGR].take(pa.array(example_route)).to_pylist()
+        senders = plans.sender[example_plan].tolist()
+        snapshot_ids = plans.plans[c.SNAPSHOT_ID].take(pa.array(example_plan)).to_pylist()
+        puts = zip(channels, dest_qmgrs, senders, snapshot_ids, strict=True)
+        names = [
+            current_xmitq(channel, dest_qmgr, plans.queues[sender][snapshot_id])
+            for channel, dest_qmgr, sender, snapshot_id in puts
+        ]
 
         queues = pa.concat_arrays([pa.array(names, pa.string()), others.cast(pa.string())])
         row = len(names) + np.arange(len(plan))  # each answer's row of `others`
         row[is_remote] = pair_index
         return queues.take(pa.array(row)).dictionary_encode()
-
-    def _look_up_xmitqs(self, plan: NDArray[np.int64], route: NDArray[np.int64]) -> list[str]:
-        plans = self._plans
-        channels = plans.routes[c.CHANNEL].take(pa.array(route)).to_pylist()
-        dest_qmgrs = plans.routes[c.DEST_QMGR].take(pa.array(route)).to_pylist()
-        senders = plans.sender[plan].tolist()
-        snapshot_ids = plans.plans[c.SNAPSHOT_ID].take(pa.array(plan)).to_pylist()
-        puts = zip(channels, dest_qmgrs, senders, snapshot_ids, strict=True)
-        return [
-            current_xmitq(channel, dest_qmgr, plans.queues[sender][snapshot_id])
-            for channel, dest_qmgr, sender, snapshot_id in puts
-        ]
 
     @cached_property
     def _requests(self) -> pa.Table:

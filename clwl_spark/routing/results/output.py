@@ -176,23 +176,20 @@ class OutcomeCollector:
             "by_reason": count_by_reason(answers.reason, answer_row),
             "peak_mib": peak_mib(),
         }
+        columns = (outcomes.put_seq, outcomes.put_time, outcomes.row, answer_row, outcomes.is_late)
+        table = pa.Table.from_arrays(list(map(pa.array, columns)), schema=_OUTCOME_SCHEMA)
+        table = table.select(self._form.wanted_columns or table.column_names)
+        if self._schedule is not None:
+            table = table.append_column(c.SNAPSHOT_ID, self._schedule.names_at(outcomes.put_time))
         return RoutedBlock(
             kind=KIND_OUTCOMES,
             messages=messages,
-            data=to_ipc(self._as_table(outcomes, answer_row), compress=self._form.compresses),
+            data=to_ipc(table, compress=self._form.compresses),
             answers=answers.answers,
             payload=spool.payload(block),
             statistics=json.dumps(statistics),
             split=spool.blocks[block].split,
         )
-
-    def _as_table(self, outcomes: Outcomes, answer_row: NDArray[np.int32]) -> pa.Table:
-        columns = (outcomes.put_seq, outcomes.put_time, outcomes.row, answer_row, outcomes.is_late)
-        table = pa.Table.from_arrays(list(map(pa.array, columns)), schema=_OUTCOME_SCHEMA)
-        table = table.select(self._form.wanted_columns or table.column_names)
-        if self._schedule is None:
-            return table
-        return table.append_column(c.SNAPSHOT_ID, self._schedule.names_at(outcomes.put_time))
 
 
 def count_by_reason(reason: NDArray[np.int32], answer: NDArray[np.int32]) -> dict[str, int]:

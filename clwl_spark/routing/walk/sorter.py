@@ -78,23 +78,18 @@ class Sorter:
         self._rules = rules
         self._has_exit = has_exit
         self._plan_of_node = node_plans(transitions, plans)
-        self._is_channel_put = self._find_channel_puts()
+
+        has_routes = np.diff(plans.first_route[plans.first_choice]) > 0
+        is_by_channel = plans.plans[c.VIA].to_numpy() == Via.CLUSTER
+        self._is_channel_put: Flags = (has_routes & is_by_channel)[self._plan_of_node]
+        # A node that another leads to, or that replaces another, is not a first one.
+        self._is_channel_put[transitions.to[transitions.to != NO_NODE]] = False
+        self._is_channel_put[transitions.cases.named_node] = False
+
         self._binds_later = np.zeros(len(self._plan_of_node), np.bool_)
         self._binds_later[[node for node, later in transitions.binding_nodes.items() if later]] = 1
         no_routes = dict.fromkeys(plans.qmgrs, ())
         self._bindings = Bindings(plans, [], no_routes, shares_null_opens=rules.shares_null_opens)
-
-    def _find_channel_puts(self) -> Flags:
-        plans = self._plans
-        table = self._transitions
-        has_routes = np.diff(plans.first_route[plans.first_choice]) > 0
-        is_by_channel = plans.plans[c.VIA].to_numpy() == Via.CLUSTER
-        is_channel_put: Flags = (has_routes & is_by_channel)[self._plan_of_node]
-
-        # A node that another leads to, or that replaces another, is not a first one.
-        is_channel_put[table.to[table.to != NO_NODE]] = False
-        is_channel_put[table.cases.named_node] = False
-        return is_channel_put
 
     def sort(
         self, slice_number: int, payloads: Payloads, duplicates: DuplicateFilter

@@ -383,7 +383,15 @@ class Walker(BucketBatch):
             bound.route[:] = self._plans.route_numbers(owner, histories.key_route)
             bound.time[:] = histories.key_time
 
-        self._adopt_histories(histories)
+        for index, state in enumerate(self._states.values()):
+            channels = slice(self._first_channel[index], self._first_channel[index + 1])
+            history = self._senders[index].history
+            history.counter[0] = histories.counter[index]
+            history.newest_snapshot[0] = histories.newest_snapshot[index]
+            history.balance[:] = histories.balance[channels]
+            history.pending[:] = histories.pending[index]
+            state.forwarded = state.forwarded._replace(arrivals=int(histories.arrivals[index]))
+        self._handles.arrays = histories.handles
         return steps, histories.turns
 
     def _read_openings(self, rows: pa.Table) -> _Openings | None:
@@ -508,17 +516,6 @@ class Walker(BucketBatch):
             turns=turns,
             handles=deepcopy(self._handles.arrays),
         )
-
-    def _adopt_histories(self, histories: Histories) -> None:
-        for index, state in enumerate(self._states.values()):
-            channels = slice(self._first_channel[index], self._first_channel[index + 1])
-            history = self._senders[index].history
-            history.counter[0] = histories.counter[index]
-            history.newest_snapshot[0] = histories.newest_snapshot[index]
-            history.balance[:] = histories.balance[channels]
-            history.pending[:] = histories.pending[index]
-            state.forwarded = state.forwarded._replace(arrivals=int(histories.arrivals[index]))
-        self._handles.arrays = histories.handles
 
     def _exit_input(self, rows: pa.Table) -> pa.Table:
         position = rows[POSITION].to_numpy()

@@ -112,7 +112,15 @@ def correct_messages(
         paths: the hops of their paths, and possibly others.
         held: the messages that are predicted to wait. Their paths must be stored.
     """
-    days, crossed = _days_with_evidence(lake, since, held)
+    # A day counts if one of its puts has records, or waits for a channel that another message has
+    # crossed.
+    days = set(recorded_days(lake, since))
+    crossed = None
+    if held is not None:
+        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
+    if crossed is not None:
+        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
+        days.update(day for (day,) in midnights.collect())
     if not (days and paths.num_rows):
         return Corrected(held, None, [])
 
@@ -135,25 +143,6 @@ def correct_messages(
         return Corrected(held, None, [])
 
     return _combine_days(decided_days, held, path_rows)
-
-
-def _days_with_evidence(
-    lake: Lake, since: int, held: DataFrame | None
-) -> tuple[set[int], DataFrame | None]:
-    """Return the days whose predictions MQ's records may correct, and the `crossed` messages.
-
-    Those are the `held` messages that wait for a channel which another message has crossed, or None
-    if there are none. A day is given as its midnight. It counts if one of its puts from `since` on
-    has records, or is among those messages.
-    """
-    days = set(recorded_days(lake, since))
-    crossed = None
-    if held is not None:
-        crossed = crossed_messages(lake, held.select("*", _message_key()), _KEY, since)
-    if crossed is not None:
-        midnights = crossed.select(bucket_start(F.col(c.PUT_TIME), DAY)).distinct()
-        days.update(day for (day,) in midnights.collect())
-    return days, crossed
 
 
 def _combine_days(

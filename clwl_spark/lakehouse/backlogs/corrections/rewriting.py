@@ -97,8 +97,15 @@ def rewritten(path: Path, group: Group, paths_of: OpenPaths) -> Path:
 
 
 def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
+    # Follow the predicted route until a record is off it, then build a hop for each record.
+    route = path.route
+    hops = route[:1]
+    for put in records.puts:
+        # The application's put, and a further put on the same queue manager, add no hop.
+        if put.previous and put.qmgr != hops[-1][AT_QMGR]:
+            hops = _continued_to(put, hops, route)
+
     # The message got past all of these but the last, so their predicted endings are removed.
-    hops = _route_through_records(path, records)
     recorded = {put.qmgr: put for put in records.puts}
     passed = [_passed_hop(hop, following, path, recorded) for hop, following in pairwise(hops)]
 
@@ -125,17 +132,6 @@ def _passed_hop(hop: Row, following: Row, path: Path, recorded: Mapping[str, Rec
     xmitq = put.xmitq if put else ""
     channel = recorded[dest].channel or None
     return _sent_to(row, dest, following[c.OBJECT_NAME], xmitq) | {c.CHANNEL: channel}
-
-
-def _route_through_records(path: Path, records: Records) -> list[Row]:
-    """Follow the predicted route until a record is off it, then build a hop for each record."""
-    route = path.route
-    hops = route[:1]
-    for put in records.puts:
-        # The application's put, and a further put on the same queue manager, add no hop.
-        if put.previous and put.qmgr != hops[-1][AT_QMGR]:
-            hops = _continued_to(put, hops, route)
-    return hops
 
 
 def _continued_to(put: RecordedPut, hops: list[Row], route: list[Row]) -> list[Row]:
@@ -201,7 +197,13 @@ def _last_hop(hop: Row, path: Path, group: Group, paths: Paths) -> Row:
     # The message was sent on. The predicted route stays if the record allows it.
     if not (hop[c.DEST_QMGR] and path.sends_like(records.last)):
         hop = _sent_to(hop, records.last.dest, queue, records.last.xmitq)
-        hop[c.CHANNEL] = _channel_to(paths, hop)
+        # Name a channel to MQ's recorded destination, even an eliminated one.
+        put = put_of(hop)
+        paths.flows([put])  # This adds the put's plan to `paths.plans`.
+        plan = paths.plans.get(put.request(paths.network.snapshot_id))
+        candidates = plan.candidates if plan else ()
+        channels = (row[c.CHANNEL] for row in candidates if row[c.DEST_QMGR] == hop[c.DEST_QMGR])
+        hop[c.CHANNEL] = min(filter(None, channels), default=None)
     # Only the first put has the application's bind option.
     bind = group.bind if hop[HOP] == 1 else Bind.AS_Q_DEF
     # No further hops are stored. The ending says how the message is predicted to fare beyond this
@@ -273,16 +275,6 @@ def predicted_endings(paths: Paths, put: Put, length: int = 0) -> list[Ending]:
     put = replace(put, length=length)
     shares = paths.flows([put])[put].endings
     return sorted(shares, key=lambda ending: -shares[ending])
-
-
-def _channel_to(paths: Paths, hop: Row) -> str | None:
-    """Return a channel to MQ's recorded destination, even an eliminated one; None if none."""
-    put = put_of(hop)
-    paths.flows([put])  # This adds the put's plan to `paths.plans`.
-    plan = paths.plans.get(put.request(paths.network.snapshot_id))
-    candidates = plan.candidates if plan else ()
-    channels = (row[c.CHANNEL] for row in candidates if row[c.DEST_QMGR] == hop[c.DEST_QMGR])
-    return min(filter(None, channels), default=None)
 
 
 def _arrival(paths: Paths, qmgr: str, queue: str) -> Ending:

@@ -65,7 +65,14 @@ def keep_shares(chosen: Chosen, paths_of: OpenPaths) -> Iterator[Exchange]:
     For example, A and B were predicted to get 50 messages each, and records move 10 from A to B.
     Then 10 of B's other messages are moved to A, as far as their own records allow it.
     """
-    shifts = _shifts_by_records(chosen)
+    shifts = _Shifts(Counter(), Counter())
+    for group, path in _other_turns(chosen):
+        shifts.gain_by_path[path] += group.messages
+        shifts.gain_by_path[group.path] -= group.messages
+        # A crossing without an `until` shows that the messages did not wait at all.
+        immediate = tuple(crossing for crossing in group.crossings if not crossing.until)
+        shifts.vacancies_by_place[_Place(group.path, immediate)] += group.messages
+
     # A message keeps its path if a record shows its end, or if it is bound to its route.
     movable = [
         (group, path) for group, path in chosen if not (group.records.disposition or path.is_bound)
@@ -107,18 +114,6 @@ def _exchanges(
             shifts.gain_by_path[place.path] += count
             surplus[old_kind] -= count
             surplus[new_kind] += count
-
-
-def _shifts_by_records(chosen: Chosen) -> _Shifts:
-    gained: Counter[Path] = Counter()
-    vacated: Counter[_Place] = Counter()
-    for group, path in _other_turns(chosen):
-        gained[path] += group.messages
-        gained[group.path] -= group.messages
-        # A crossing without an `until` shows that the messages did not wait at all.
-        immediate = tuple(crossing for crossing in group.crossings if not crossing.until)
-        vacated[_Place(group.path, immediate)] += group.messages
-    return _Shifts(gained, vacated)
 
 
 def _other_turns(chosen: Chosen) -> Iterator[tuple[Group, Path]]:

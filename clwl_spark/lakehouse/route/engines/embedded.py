@@ -153,7 +153,13 @@ class EmbeddedEngine:
             WorkerLostError: a worker was killed.
         """
         started = time.time()
-        pending = self._find_pending(lake, run)
+        pending = pending_messages(lake, run, self.workers.folder)
+        if pending is None:
+            raise LakeStateError(
+                f"the embedded engine cannot determine which messages of lake {lake.root} are "
+                "already routed, because that is recorded only in the Spark checkpoint or in a "
+                "table that only Spark can read; use --engine spark"
+            )
         # A resumed run or a restatement has to be finished, even without any messages.
         if not pending.splits and not run.resumed and run.restates is None:
             return RunSummary(run.run_id, engine=self.name)
@@ -196,17 +202,6 @@ class EmbeddedEngine:
         batch = _EmbeddedBatch(self, lake, run, options, time.time())
         pending = combine_small_files(pending, self.workers)
         return batch.route(pending, rule_set, on_progress)
-
-    def _find_pending(self, lake: Lake, run: Run) -> PendingMessages:
-        """Return the Parquet files of the messages to route; raise if only Spark can find them."""
-        pending = pending_messages(lake, run, self.workers.folder)
-        if pending is None:
-            raise LakeStateError(
-                f"the embedded engine cannot determine which messages of lake {lake.root} are "
-                "already routed, because that is recorded only in the Spark checkpoint or in a "
-                "table that only Spark can read; use --engine spark"
-            )
-        return pending
 
 
 @dataclass(frozen=True, slots=True)

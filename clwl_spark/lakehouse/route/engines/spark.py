@@ -20,7 +20,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
 import pyarrow as pa
 from pyspark.sql import DataFrame, Row
@@ -118,6 +118,7 @@ _STAGED: Final = "_staged-"
 """Delta's readers and VACUUM skip a folder whose name starts with an underscore."""
 
 
+SPARK: Final = "spark"
 PLANNING_ATTEMPTS: Final = 5
 _STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_STATE)
 _BRIEF_BYTES: Final = 2**16
@@ -234,7 +235,7 @@ class _Query:
         batch = _MicroBatch(
             lake=self.lake,
             run=self.run,
-            engine=SparkEngine(self.options.state_partitions),
+            partitions=self.options.state_partitions,
             missing=self.provider.missing,
             suspects=self.duplicates.note,
             started=self.started,
@@ -367,20 +368,6 @@ class _Query:
                 finish(lake, run, summary, stream_stats)
 
 
-@dataclass(frozen=True, slots=True)
-class SparkEngine:
-    """Turns routed blocks into rows. A large batch gets `partitions` tasks, or one per core."""
-
-    partitions: int
-    name: ClassVar[str] = "spark"
-
-    def rejected(self, blocks: DataFrame) -> DataFrame:
-        """Unpack encoded rejected messages into table rows, still without `rejected_at`."""
-        documents = blocks.select(BLOCK_PAYLOAD).mapInArrow(unpack_rejects, f"{REJECT} string")
-        parsed = F.from_json(REJECT, REJECTED_MESSAGES.schema, JSON_OPTIONS).alias("row")
-        return documents.select(parsed).select("row.*")
-
-
 def _states_before(lake: Lake, run: Run) -> Mapping[str, bytes] | DataFrame:
     """Return the routing states with which a run starts, or else rows of (qmgr, payload)."""
     if run.restates is not None:
@@ -428,6 +415,7 @@ class _MicroBatch:
     """Writes a run's micro-batch. With Spark Connect it runs in a process of the server.
 
     Attributes:
+        partitions: a large batch gets this many tasks, or one per core.
         missing: receives the IDs of missing plans.
         suspects: receives the keys of possible duplicates.
         started: in seconds since 1970.
@@ -438,7 +426,7 @@ class _MicroBatch:
 
     lake: Lake
     run: Run
-    engine: SparkEngine
+    partitions: int
     missing: Note
     suspects: Note
     started: float
@@ -485,27 +473,24 @@ class _MicroBatch:
         with persisted(blocks) as cached:
             headers = _collect_headers(cached)
             self._check_all_routed(cached, headers)
-            summary = _summarize(self.run, headers)
+            statistics = [header[STATISTICS] for header in headers]
+            summary = summarize_blocks(self.run, statistics)
+            rejected = sum(header[MESSAGES] for header in headers if header[KIND] == KIND_REJECTS)
+            # Only results and rejects add to this sum. Held blocks cancel each other.
+            messages = sum(header[MESSAGES] for header in headers)
+            summary = replace(summary, messages=messages, rejected=rejected)
+
             # Record which messages the batch has, so that a retry after a kill takes the same ones.
-            self._fix_end_of_batch(run, summary.messages)
-            statistics = (header[STATISTICS] for header in headers)
+            # If Spark only repeats a finished batch, it must have as many messages as it had then.
+            if self.run.written is None:
+                if self.run.upto != run.upto:
+                    write_end(self.lake, run)
+            elif self.run.written != messages:
+                raise self._checkpoint_behind_error(run.batch_id)
             timed_run = with_put_times(run, statistics)
             routed = self._spread(cached, summary.outcomes)
             result = _SparkResult(self, cached, routed, headers, summary)
             return write_batch(self.lake, timed_run, result)
-
-    def _fix_end_of_batch(self, run: Run, messages: int) -> None:
-        """Record where the batch ends, so that a retry after a kill takes the same messages.
-
-        If the batch was finished before and Spark only repeats it, raise unless it has as many
-        `messages` as it had then. `run.upto` is where it ends now, and `self.run` has what was
-        recorded.
-        """
-        if self.run.written is None:
-            if self.run.upto != run.upto:
-                write_end(self.lake, run)
-        elif self.run.written != messages:
-            raise self._checkpoint_behind_error(run.batch_id)
 
     def _check_all_routed(self, blocks: DataFrame, headers: Sequence[Row]) -> None:
         """Raise if messages were held back, lack a plan, or may be duplicates."""
@@ -544,7 +529,7 @@ class _MicroBatch:
         routed = blocks.where(F.col(KIND) == kind).select(DATA, ANSWERS, BLOCK_PAYLOAD)
         if self.is_spread:
             return routed
-        tasks = task_count(blocks.sparkSession, outcomes, self.engine.partitions)
+        tasks = task_count(blocks.sparkSession, outcomes, self.partitions)
         if tasks == 1:
             return routed.coalesce(1)
         return routed.repartition(tasks)
@@ -636,7 +621,7 @@ class _SparkResult:
     def summary(self) -> RunSummary:
         """The numbers of messages routed and rejected in this batch, and its duration so far."""
         seconds = round(time.time() - self.batch.started, 3)
-        return replace(self.counts, seconds=seconds, engine=self.batch.engine.name)
+        return replace(self.counts, seconds=seconds, engine=SPARK)
 
     def members(self) -> DataFrame | None:
         """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none."""
@@ -682,7 +667,10 @@ class _SparkResult:
 
     def rejected(self, *, missing_only: bool) -> Results:
         """Return a row per rejected message; with `missing_only`, those not yet stored."""
-        rows = self.batch.engine.rejected(self._blocks_of_kind(KIND_REJECTS))
+        payloads = self._blocks_of_kind(KIND_REJECTS).select(BLOCK_PAYLOAD)
+        documents = payloads.mapInArrow(unpack_rejects, f"{REJECT} string")
+        parsed = F.from_json(REJECT, REJECTED_MESSAGES.schema, JSON_OPTIONS).alias("row")
+        rows = documents.select(parsed).select("row.*")
         rows = rows.withColumn(c.REJECTED_AT, F.lit(self.batch.run.started_at))
         if missing_only:
             return with_new_keys(rows, self.batch.lake.read(REJECTED_MESSAGES.name))
@@ -756,14 +744,6 @@ def _collect_headers(blocks: DataFrame) -> list[Row]:
     data = F.when(is_needed, F.col(DATA)).alias(DATA)
     size = F.length(DATA).alias(_SIZE)
     return blocks.select(KIND, MESSAGES, STATISTICS, data, size).collect()
-
-
-def _summarize(run: Run, headers: Sequence[Row]) -> RunSummary:
-    summary = summarize_blocks(run, [header[STATISTICS] for header in headers])
-    rejected = sum(header[MESSAGES] for header in headers if header[KIND] == KIND_REJECTS)
-    # Only the blocks of results and of rejects add to this sum. Held blocks cancel each other.
-    messages = sum(header[MESSAGES] for header in headers)
-    return replace(summary, messages=messages, rejected=rejected)
 
 
 def _write_result_files(

@@ -341,7 +341,12 @@ class _Packer:
                 # Nothing is yielded: a walk's messages are packed only once it is planned.
                 self._store_starts(messages)
             else:
-                self._store_new_requests(messages)
+                # Store the requests of the valid messages, unless this process has reported them.
+                valid, _ = split_off_rejects(messages.select([c.PLAN_ID, REJECT]))
+                plan_ids = pc.unique(valid[c.PLAN_ID]).to_numpy()
+                requests = self._cache.take_unreported(plan_ids)
+                if requests:
+                    self._store_requests(counted_requests(requests))
                 yield messages
             self._cache.forget_if_many()
 
@@ -353,14 +358,6 @@ class _Packer:
             rows = np.arange(0, valid.num_rows, self._task.sample_every)
             sample = valid.select(SAMPLE_COLUMNS).take(rows)
             self.result.samples.append(sample.set_column(0, c.QMGR, sample[0].cast(pa.string())))
-
-    def _store_new_requests(self, messages: pa.Table) -> None:
-        """Store the requests of the valid messages, unless this process has reported them."""
-        valid, _ = split_off_rejects(messages.select([c.PLAN_ID, REJECT]))
-        plan_ids = pc.unique(valid[c.PLAN_ID]).to_numpy()
-        requests = self._cache.take_unreported(plan_ids)
-        if requests:
-            self._store_requests(counted_requests(requests))
 
     def _store_requests(self, requests: pa.Table) -> None:
         stored = _store_bytes(self._file, self._task.file, {DATA: to_ipc(requests)})
@@ -638,8 +635,7 @@ def write(task: WriteTask) -> DataFile:
     """
     # Only a walk has legs, which are its possible hops. Its blocks hold all that a row needs, while
     # other answers are combined with columns from the message files.
-    is_walked = task.reader.legs is not None
-    if is_walked:
+    if task.reader.legs is not None:
         walked = (block.as_row() for _, blocks in task.splits for block in blocks)
         return write_walked(task.reader, walked, task.destination, task.name)
     # Each split's answers are read only when they are needed.

@@ -71,7 +71,10 @@ class WalkPlanner:
         resets_table = SNAPSHOT_RESETS.name
         stored_resets = lake.in_memory(resets_table).cast(lake.arrow_schema(resets_table))
         plan_cache.tables.tables[resets_table] = stored_resets
-        plan_cache.adopt(lake, [*requests, *_plan_ids_of_stored_paths(lake, puts)])
+        # New messages probably take the same paths as earlier ones under the same snapshots.
+        snapshot_ids = puts.rows[c.SNAPSHOT_ID].unique().to_pylist()
+        paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshot_ids, names=[c.PLAN_ID])
+        plan_cache.adopt(lake, [*requests, *paths[c.PLAN_ID].unique().drop_null().to_pylist()])
 
         # Planning may run in another session, so it works on a copy, which replaces the cache.
         plan_from = partial(
@@ -107,17 +110,6 @@ class WalkPlanner:
             self._plans = InMemoryPlans(lake, replace(rule_set, is_onward=True))
             self._planned_under = inputs
         return self._plans
-
-
-def _plan_ids_of_stored_paths(lake: Lake, puts: DistinctPuts) -> list[int]:
-    """Return the IDs of the plans that earlier messages used under the snapshots of `puts`.
-
-    The new messages probably take the same paths, so these plans are worth loading.
-    """
-    snapshot_ids = puts.rows[c.SNAPSHOT_ID].unique().to_pylist()
-    paths = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshot_ids, names=[c.PLAN_ID])
-    plan_ids: list[int] = paths[c.PLAN_ID].unique().drop_null().to_pylist()
-    return plan_ids
 
 
 def _plan_on_copy(  # noqa: PLR0913, PLR0917

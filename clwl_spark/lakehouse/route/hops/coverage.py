@@ -14,7 +14,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.runs.progress import BATCH, NO_BATCH
-from clwl_spark.lakehouse.runs.runs import DONE, newest_run, run_after
+from clwl_spark.lakehouse.runs.runs import DONE, finished_runs, newest_run, run_after
 from clwl_spark.lakehouse.runs.staleness import record_change, recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
@@ -31,15 +31,6 @@ from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
 HOP_TABLES: Final = (HOPS, HOP_ENDINGS)
 GOES_ON: Final = "GOES_ON"
-_COLUMNS: Final = (
-    BATCH,
-    c.STATUS,
-    OUTCOMES.name,
-    OLDEST_PUT_TIME,
-    RESTATES,
-    HOP_LIMIT,
-    CUT_OFF_PATHS,
-)
 
 
 class HopGap(NamedTuple):
@@ -65,9 +56,9 @@ def hops_missing_from(lake: Lake, limit: int) -> int:
     """Return the earliest put time whose path lacks hops up to `limit`; LAST if none does."""
     committed_batch = _last_committed_batch(lake)
     gaps: list[HopGap] = []
-    for run in lake.in_memory(RUNS.name, names=_COLUMNS).sort_by(BATCH).to_pylist():
-        if run[c.STATUS] == DONE:
-            gaps = _gaps_after(run, gaps, committed_batch)
+    names = (OUTCOMES.name, OLDEST_PUT_TIME, RESTATES, HOP_LIMIT, CUT_OFF_PATHS)
+    for run in finished_runs(lake, *names):
+        gaps = _gaps_after(run, gaps, committed_batch)
     for restatement in recorded_changes(lake, ChangeKind.RESTATING):
         gaps.append(HopGap(to_epoch_micros(restatement.put_time), stored_hops=0))
     return min((gap.since for gap in gaps if gap.stored_hops < limit), default=LAST)
@@ -108,7 +99,7 @@ def record_lost_hops(lake: Lake) -> None:
     # A loss shows in Delta's transaction IDs, which Spark cannot read.
     if not lake.backend.shows_transactions:
         return
-    runs = lake.in_memory(RUNS.name, names=_COLUMNS)
+    runs = lake.in_memory(RUNS.name)
     is_lost = (pc.field(BATCH) > _last_committed_batch(lake)) & (pc.field(c.STATUS) == DONE)
     had_hops = (pc.field(HOP_LIMIT) > 0) & (pc.field(OUTCOMES.name) > 0)
     since = pc.min(runs.filter(is_lost & had_hops)[OLDEST_PUT_TIME]).as_py()
@@ -167,6 +158,5 @@ def hop_figures(by_hop: Mapping[tuple[int, str | None], int]) -> list[dict[str, 
 def prepare_hops(lake: Lake, options: RouteOptions, hops: int) -> RouteOptions:
     """Get a lake ready for runs with a hop limit, and return their options."""
     check_hops(hops)
-    options = replace(options, hops=hops)
     record_lost_hops(lake)
-    return options
+    return replace(options, hops=hops)

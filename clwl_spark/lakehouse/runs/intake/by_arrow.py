@@ -33,6 +33,7 @@ from clwl_spark.routing.intake.reject_rules import (
     RejectCondition,
     RejectRule,
 )
+from clwl_spark.routing.links.starts import valid_from_times
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.transport.blocks import (
     BIND_CODES,
@@ -279,8 +280,7 @@ class Requests:
         """Create an empty index of distinct put requests for routing with these snapshots."""
         # A snapshot that changes only channel status shares the plans of the one before it.
         starts = timeline_starts(snapshots)
-        valid_from = np.array([snapshot.valid_from for snapshot in starts], np.int64)
-        return cls([snapshot.snapshot_id for snapshot in starts], valid_from)
+        return cls([snapshot.snapshot_id for snapshot in starts], valid_from_times(starts))
 
     def with_numbers(self, numbers: NDArray[np.int64]) -> list[Request]:
         """Return the put requests that have these numbers in the index."""
@@ -328,18 +328,14 @@ class Requests:
             # A file's dictionary may have a value twice, so two rows may be the same request.
             _, first_of_each = np.unique(numbers[new_rows], return_index=True)
             new_rows = new_rows[first_of_each]
-            snapshots = self._snapshot_column(snapshot_indexes[new_rows])
+            # The dictionary has only the snapshots that occur, because each is validated.
+            distinct, codes = np.unique(snapshot_indexes[new_rows], return_inverse=True)
+            snapshot_ids = [
+                self._snapshots[index] if index >= 0 else None for index in distinct.tolist()
+            ]
+            snapshots = CodedColumn(codes, snapshot_ids)
             self._add_requests([snapshots, *(column.take(new_rows) for column in columns)])
         return numbers
-
-    def _snapshot_column(self, snapshot_indexes: NDArray[np.int64]) -> CodedColumn:
-        """Return the IDs of the snapshots at these indexes; None for -1."""
-        # The dictionary has only the snapshots that occur, as each is checked against the rules.
-        distinct, codes = np.unique(snapshot_indexes, return_inverse=True)
-        snapshot_ids = [
-            self._snapshots[index] if index >= 0 else None for index in distinct.tolist()
-        ]
-        return CodedColumn(codes, snapshot_ids)
 
     def _add_requests(self, columns: Sequence[CodedColumn]) -> None:
         """Validate new put requests, given as the columns of REQUEST, and index them."""
