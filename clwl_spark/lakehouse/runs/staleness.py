@@ -131,7 +131,8 @@ def _append_changes(lake: Lake, marks: Sequence[tuple[ChangeKind, datetime]], re
 
 
 def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
-    lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
+    if changes:
+        lake.delete(DATA_CHANGES.name, CHANGE_ID, *(change.change_id for change in changes))
 
 
 @contextmanager

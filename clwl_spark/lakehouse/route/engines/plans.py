@@ -23,7 +23,6 @@ from clwl_spark.lakehouse.route.engines.walks import PlannedWalk, WalkPlanner
 from clwl_spark.lakehouse.runs.intake.stream import as_user_frame, new_messages
 from clwl_spark.lakehouse.runs.progress import covered_upto, newest_mark
 from clwl_spark.lakehouse.runs.run_record import IntakeMark, Note, Run
-from clwl_spark.lakehouse.runs.state import history_rows, states_in
 from clwl_spark.lakehouse.store.history import Versions, table_versions
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES, Request
@@ -44,18 +43,15 @@ from clwl_spark.routing.plans.plan_maker import (
 )
 from clwl_spark.routing.walk.slices import Slices, message_count, sample_batch
 from clwl_spark.snapshots.catalog import SnapshotRef
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, broadcast, in_few_tasks, interpreting
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.internals import has_jvm
 from clwl_spark.spark.parallel import task_count
 from clwl_spark.spark.streams import batches_run_in_process, run_batches
 from clwl_spark.tables import (
-    BALANCE_HISTORY,
     MESSAGES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
-    ROUTER_MEMORY,
     SNAPSHOT_CHANGES,
     SNAPSHOT_RESETS,
     SNAPSHOTS,
@@ -349,7 +345,7 @@ class PlanProvider:
         by_factor = self._run.semantics.by_factor
         scope = PlanScope(snapshot_ids, plan_ids, by_factor, self._maker.timelines)
         with self._interpreting_if_few():
-            gathered = gather_facts(_with_derived_history(self._lake), scope)
+            gathered = gather_facts(self._lake, scope)
             facts = frame_from_arrow(self._lake.spark, gathered.facts)
             # All stored plans must not be cached, because this run has not checked the history
             # resets of all of them.
@@ -380,16 +376,3 @@ def _write_puts(
         note.write(
             counted.withColumns({name: F.col(name).cast("bigint") for name in number_columns})
         )
-
-
-def _with_derived_history(lake: Lake) -> TableSource:
-    """Return the lake's tables, with `balance_history` computed in memory if that is cheaper.
-
-    Its rows follow from the routing state. If that is small, deriving them saves the Spark jobs
-    that would read the table. Otherwise the result is the lake itself.
-    """
-    states = lake.few_in_memory(ROUTER_MEMORY.name) if lake.backend.needs_jobs else None
-    if states is None or not states.num_rows:
-        return lake
-    history = history_rows(lake, states_in(states))
-    return MemoryTables.over(lake, {BALANCE_HISTORY.name: history})
