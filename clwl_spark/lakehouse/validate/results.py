@@ -3,12 +3,13 @@
 import time
 import uuid
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.tables.timestamps import format_timestamp
@@ -93,17 +94,18 @@ class GateResult:
         return GateVerdict.FAILED if self.found.failing else GateVerdict.PASSED
 
     def to_json(self) -> dict[str, Any]:
-        fields = asdict(self)
-        finding = fields.pop("found")
-        del fields["compares"]
-        return fields | {
+        # `asdict` is too slow for a backfill, which has a hundred results for each of its hours.
+        return {name: getattr(self, name) for name in _RESULT_KEYS} | {
             "severity": self.severity.value,
             "verdict": self.verdict.value,
-            "failing": finding["failing"],
-            "checked": finding["checked"],
-            "error": finding["error"],
-            "rows": list(finding["rows"]),
+            "failing": self.found.failing,
+            "checked": self.found.checked,
+            "error": self.found.error,
+            "rows": [dict(row) for row in self.found.rows],
         }
+
+
+_RESULT_KEYS: Final = other_than([each.name for each in fields(GateResult)], "found", "compares")
 
 
 @dataclass(frozen=True, slots=True)
