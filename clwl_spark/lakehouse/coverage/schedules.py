@@ -27,6 +27,9 @@ class _Schedule(BaseModel):
 
 def store_schedule(context: Context, feed: str = "") -> None:
     """Store a starting job's settings in place of the previous job's."""
+    is_stated = not context.settings.model_fields_set.isdisjoint(_Schedule.model_fields)
+    if not (is_stated or feed or context.lake.read_property(_PROPERTY)):
+        return  # Every reader has the defaults anyway.
     schedule = _Schedule.model_validate(context.settings, from_attributes=True)
     for name in {_PROPERTY, _PROPERTY + feed}:
         context.lake.write_property(name, schedule.model_dump_json())
