@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.events.outages import is_down
 from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.read_ahead import ReadAhead
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
@@ -285,7 +286,8 @@ def _names_that_lose_hosts(lake: Lake, snapshots: Sequence[str], names: set[str]
     """Return the names that lose an instance, or its CLUSRCVR, from one snapshot to the next."""
     if len(snapshots) == 1:  # This saves reading it.
         return set()
-    instances = (_instances(Snapshot.of(lake, name), names) for name in snapshots)
+    source = ReadAhead.over(lake, snapshots)  # A week of hourly statuses is 168 snapshots.
+    instances = (_instances(Snapshot.of(source, name), names) for name in snapshots)
     return {name for earlier, later in pairwise(instances) for name, *_ in earlier - later}
 
 
