@@ -112,7 +112,14 @@ def undelivered_times(loads: Sequence[Row]) -> TimeRanges:
 
 
 def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
-    """Return the days that the user has unloaded, and that no feed has delivered."""
+    """Return the days that the user has unloaded, and that no feed has delivered.
+
+    There are none if puts are also loaded without a feed, since only their volume shows a hole.
+    """
+    of_puts = lake.in_memory(LOADS.name, c.TABLE, [MESSAGES.name]).to_pylist()
+    load_ids = [load[loading.LOAD_ID] or "" for load in of_puts if not load[loading.UNLOADED_AT]]
+    if any("@" not in load_id for load_id in load_ids):
+        return set()
     loads = list(chain.from_iterable(feed_loads(lake).values()))
     unloaded = _times_of(load for load in loads if load[loading.UNLOADED_AT])
     delivered = _times_of(load for load in loads if not load[loading.UNLOADED_AT])

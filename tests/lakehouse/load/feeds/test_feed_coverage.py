@@ -1,6 +1,7 @@
 """A feed covers the periods that it has delivered. Its holes fail the jobs that need them."""
 
 import re
+from datetime import UTC
 from itertools import count
 from types import SimpleNamespace
 
@@ -11,7 +12,7 @@ from support.kills.writes import killed_before
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.coverage.feeds import feed_periods
+from clwl_spark.lakehouse.coverage.feeds import feed_periods, given_up_days
 from clwl_spark.lakehouse.migrations.format_11.feeds import accept_gaps
 from clwl_spark.lakehouse.runs.staleness import record_change
 from clwl_spark.settings import read_settings
@@ -128,6 +129,14 @@ def test_a_day_that_is_given_up_has_no_missing_puts_either(lake):
     assert {doubt["kind"] for doubt in doubts} == {"FEED_GAP", "MISSING_PUTS"}
     lake.unload(f"orders@{march(5)}")
     assert lake.daily(**friday).verdict == "ok"
+
+
+def test_giving_up_a_feeds_day_excuses_no_source_without_a_feed(lake):
+    deliver(lake, 1, 3)
+    lake.unload(f"orders@{march(2)}")
+    assert [day.day for day in given_up_days(lake.tables, UTC)] == [2]
+    lake.load_frame(puts(5))
+    assert given_up_days(lake.tables, UTC) == set()
 
 
 def test_a_killed_correction_covers_nothing_until_it_is_repeated(lake):
