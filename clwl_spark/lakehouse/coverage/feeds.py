@@ -17,6 +17,8 @@ from itertools import chain
 from operator import itemgetter
 from typing import Final
 
+from pyspark.sql import functions as F
+
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
@@ -34,6 +36,8 @@ from clwl_spark.time_options import TimeSpan, start_of_day
 
 _ONE_DAY: Final = timedelta(days=1)
 _SHORTEST_DAY: Final = 23 * HOUR
+_COMPARED_WEEKS: Final = 5 * 7 * 24 * HOUR
+"""The check of volumes compares a day with its last four weeks."""
 _HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
 
 
@@ -114,16 +118,18 @@ def undelivered_times(loads: Sequence[Row]) -> TimeRanges:
 def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
     """Return the days that the user has unloaded, and that no feed has delivered.
 
-    There are none if puts are also loaded without a feed, since only their volume shows a hole.
+    There are none if other puts came without a feed in the weeks before, since only their volume
+    shows a hole.
     """
-    of_puts = lake.in_memory(LOADS.name, c.TABLE, [MESSAGES.name]).to_pylist()
-    load_ids = [load[loading.LOAD_ID] or "" for load in of_puts if not load[loading.UNLOADED_AT]]
-    if any("@" not in load_id for load_id in load_ids):
-        return set()
     loads = list(chain.from_iterable(feed_loads(lake).values()))
     unloaded = _times_of(load for load in loads if load[loading.UNLOADED_AT])
     delivered = _times_of(load for load in loads if not load[loading.UNLOADED_AT])
     days = whole_days(unloaded & ~delivered, zone)
+    if days:
+        weeks = TimeRanges.of((start - _COMPARED_WEEKS, end) for start, end in days.ranges)
+        has_feed = F.coalesce(F.col(loading.LOAD_ID).contains("@"), F.lit(False))
+        if lake.read_times(MESSAGES.name, weeks).where(~has_feed).take(1):
+            return set()
     return {day for day in _days_in(days, zone) if times_of_days([day], zone) & days}
 
 

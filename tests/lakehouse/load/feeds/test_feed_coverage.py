@@ -132,10 +132,10 @@ def test_a_day_that_is_given_up_has_no_missing_puts_either(lake):
 
 
 def test_giving_up_a_feeds_day_excuses_no_source_without_a_feed(lake):
-    deliver(lake, 1, 3)
-    lake.unload(f"orders@{march(2)}")
-    assert [day.day for day in given_up_days(lake.tables, UTC)] == [2]
-    lake.load_frame(puts(5))
+    deliver(lake, 3, 5)
+    lake.unload(f"orders@{march(4)}")
+    assert [day.day for day in given_up_days(lake.tables, UTC)] == [4]
+    lake.load_frame(puts(2))
     assert given_up_days(lake.tables, UTC) == set()
 
 
