@@ -34,7 +34,7 @@ from clwl_spark.mq.attributes import (
     column_default,
 )
 from clwl_spark.mq.read.records import Reject
-from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, QmType
+from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.changes.outside_senders import new_obstacles
 from clwl_spark.routing.paths.changes.restart import obstacles_at_restart
@@ -55,6 +55,7 @@ from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS,
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.review.acceptance import Concern, named
 from clwl_spark.tools.review.blame import Blame
+from clwl_spark.tools.review.flows import repositories_among
 from clwl_spark.tools.shared.mqsc.edits import Edit
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.statements import ScriptStatement
@@ -111,14 +112,13 @@ class NewFaults:
         A receiving channel that binds on open keeps to one host. The new shares therefore hold only
         over many starts of that channel.
         """
-        effect = self.effect
         seen = set()
         for change in self.flows:
             old = {hop.place: hop.onward for hop in bound_hops(change.before)}
             for hop in bound_hops(change.after):
                 if hop.place not in seen and old.get(hop.place) != hop.onward:
                     seen.add(hop.place)
-                    finding = bound_channel_finding(effect.changed, hop)
+                    finding = bound_channel_finding(self.effect.changed, hop)
                     yield change_finding(
                         Kind.SHIFTED,
                         Verdict.OK,
@@ -245,7 +245,7 @@ class NewFaults:
             # Other members may already use this channel to a repository outside the files. If no
             # member in the files is a full repository, the other end must be elsewhere.
             is_used = bool(before.lookup(CLUSTER_SENDERS, c.CHANNEL, [failure.object]))
-            return is_used or not any(member[c.QMTYPE] == QmType.REPOS for member in members)
+            return is_used or not repositories_among(members)
         is_partial = not (members and after.has_all_channels(edit.qmgr))
         return is_partial and failure.kind.endswith("outside-its-cluster")
 
@@ -498,7 +498,7 @@ def _as_finding(obstacle: Obstacle) -> Finding:
 
 
 def _transmission_queues(flow: Flow) -> set[tuple[str, str]]:
-    return {(crossing.link.qmgr, crossing.link.xmitq) for crossing in flow.crossings}
+    return {(link.qmgr, link.xmitq) for link in flow.links}
 
 
 def _can_affect_channels(edit: Edit) -> bool:

@@ -27,6 +27,7 @@ from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.put_plans import UNKNOWN_NAME_REASONS
 from clwl_spark.routing.paths.subscriptions import Subscription
 from clwl_spark.routing.paths.verdicts import Verdict, percent
+from clwl_spark.rows import Row, without_empty
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.review.acceptance import Acceptance, Concern, Group
@@ -328,7 +329,7 @@ class FlowReview:
         """Yield the puts whose paths have more single points of failure after the change."""
         narrowed = {change.put: change for change in changes if _works_with_fewer_routes(change)}
         now = single_points_of_failure(self.effect.after, [*narrowed]) if narrowed else {}
-        exposed = [put for put, points in now.items() if points]
+        exposed = list(without_empty(now))
         if not exposed:
             return
         earlier = single_points_of_failure(self.effect.before, exposed)
@@ -436,12 +437,17 @@ def _sender_role(network: Network, qmgr: str) -> tuple[bool, bool]:
     receivers = network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
     channels = network.definitions(qmgr, "channel").items()
     return (
-        any(receiver[c.QMTYPE] == QmType.REPOS for receiver in receivers),
+        bool(repositories_among(receivers)),
         not any(
             channel[c.SUBTYPE] == "SVRCONN" and not name.startswith("SYSTEM.")
             for name, channel in channels
         ),
     )
+
+
+def repositories_among(receivers: Iterable[Row]) -> set[str]:
+    """Return the full repositories that some rows of `cluster_channels` show."""
+    return {receiver[c.QMGR] for receiver in receivers if receiver[c.QMTYPE] == QmType.REPOS}
 
 
 def _is_balanced(flow: Flow, ending: Ending) -> bool:

@@ -42,7 +42,7 @@ from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.traffic import recorded_puts, tables_of_files
 from clwl_spark.tools.explain.explain import PlanCache
-from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, added_lines
+from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, Concern, added_lines
 from clwl_spark.tools.review.repository import (
     EnvironmentFiles,
     FileTree,
@@ -390,7 +390,7 @@ def _change_by_run(before: _Side, after: Network, run: ScriptRun) -> ReviewedCha
 def _change_between(before: _Side, after: _Side) -> ReviewedChange:
     """Build a review's input from two full sets of definitions, with the commands that differ."""
     statements = []
-    hidden = []
+    of_files: list[Concern] = []
     added_qmgrs: set[str] = set()
     after_snapshot = after.network.snapshot
 
@@ -401,7 +401,8 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
         after_snapshot = with_views_of_files(
             before.network.snapshot, after_snapshot, (before.files, after.files)
         )
-        hidden = hidden_changes(before.files.part, after.files.part)
+        of_files += hidden_changes(before.files.part, after.files.part)
+        of_files += unstored_references(after.files, statements)
         added_qmgrs = new_qmgrs(before.files, after.files)
     else:
         after_snapshot = with_current_views(before.network.snapshot, after_snapshot)
@@ -416,11 +417,7 @@ def _change_between(before: _Side, after: _Side) -> ReviewedChange:
         before.network,
         Network(after_snapshot, after.network.stated),
         statements,
-        [
-            *concerns,
-            *hidden,
-            *(unstored_references(after.files, statements) if after.files else ()),
-        ],
+        [*concerns, *of_files],
         notes=notes,
         rejects=(before.rejects, after.rejects),
         is_quarantined=after.is_quarantined,

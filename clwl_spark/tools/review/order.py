@@ -54,6 +54,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import without_keys
 from clwl_spark.snapshots.snapshot import Condition, Snapshot, every_row
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.tables import (
@@ -102,23 +103,23 @@ class _Reached(NamedTuple):
     qmgrs: Bits
 
 
-def _indexes_by_object(
+def _commands_by_object(
     statements: Sequence[ScriptStatement], edits: Sequence[Edit]
-) -> dict[QmgrObject, list[int]]:
-    """Group by object the indexes of the commands that can affect a put midway in a script."""
-    by_key: dict[QmgrObject, list[int]] = defaultdict(list)
+) -> dict[QmgrObject, dict[int, ScriptStatement]]:
+    """Group the commands that can affect a put midway in a script by object, and then by index."""
+    by_key: dict[QmgrObject, dict[int, ScriptStatement]] = defaultdict(dict)
     for at, statement in enumerate(statements):
         if _can_affect_paths(statement):
-            by_key[statement.key].append(at)
+            by_key[statement.key][at] = statement
 
     lasting = {
         statement for edit in edits if _edit_affects_paths(edit) for statement in edit.statements
     }
-    for key, indexes in list(by_key.items()):
-        statement = statements[indexes[0]]
+    for key, own in list(by_key.items()):
+        statement = own[min(own)]
         # A single command that leaves no difference in the end cannot affect a put in between. A
         # namelist's is kept, because it can change other objects whose edits do not list it.
-        is_single_definition = len(indexes) == 1 and statement.command and key.kind != "namelist"
+        is_single_definition = len(own) == 1 and statement.command and key.kind != "namelist"
         if is_single_definition and statement not in lasting:
             del by_key[key]
     return by_key
@@ -137,7 +138,7 @@ class ScriptCommands:
         self._sides = (effect.before.network, effect.changed)
         self._has_exit = effect.before.rule_set.exit_function is not None
         self._statements = statements
-        self._by_key = _indexes_by_object(statements, edits)
+        self._by_key = _commands_by_object(statements, edits)
         self.taking = _to_bits(at for key in self._by_key for at in self._risky_commands(key))
         self._reached: dict[Node, _Reached] = {}
 
@@ -150,13 +151,12 @@ class ScriptCommands:
     def near(self) -> tuple[set[str], set[str]] | None:
         """The names and senders from which a put can meet a command; None if any put can."""
         graph = self._graph
-        nodes = [
-            node for node in {*graph.onward, *graph.about} if self._commands_reached(node).objects
-        ]
-        names = {name for kind, name in nodes if kind == NAME}
-        senders = {name for kind, name in nodes if kind == AT}
+        names_by_kind = defaultdict(set)
+        for kind, name in {*graph.onward, *graph.about}:
+            if self._commands_reached((kind, name)).objects:
+                names_by_kind[kind].add(name)
         # `everywhere` has the commands that every put meets, whatever its name and sender.
-        return None if graph.everywhere else (names, senders)
+        return None if graph.everywhere else (names_by_kind[NAME], names_by_kind[AT])
 
     def met_by(self, put: Put) -> Bits:
         """Return a bitmask of the script's commands that can affect a put's path."""
@@ -195,11 +195,12 @@ class ScriptCommands:
     @cached_property
     def _graph(self) -> "_Graph":
         graph = _Graph(self._sides, self._statements)
-        for key, indexes in self._by_key.items():
-            graph.add(key, [self._statements[at] for at in indexes], _to_bits(indexes))
+        for key, by_index in self._by_key.items():
+            bits = _to_bits(by_index)
+            graph.add(key, list(by_index.values()), bits)
             # The graph does not show what a workload exit depends on.
             if self._has_exit:
-                graph.everywhere |= _to_bits(indexes)
+                graph.everywhere |= bits
         # PUBLICATION stands for a publication whose topic string is not known, so it leads to every
         # topic.
         graph.onward[PUBLICATION] = {(kind, name) for kind, name in graph.onward if kind == _TOPIC}
@@ -211,15 +212,14 @@ class ScriptCommands:
         Commands that only grant authority, add a full repository or raise a queue's limits are
         skipped. So are those on a manual CLUSSDR, which a member needs only to join its cluster.
         """
-        indexes = self._by_key[key]
+        own = self._by_key[key].items()
         if key.kind == "channel" and self._is_manual_sender(key):
             # Stopping or starting the channel still counts.
-            yield from (at for at in indexes if self._statements[at].operates_channel)
+            yield from (at for at, statement in own if statement.operates_channel)
             return
 
         raising = set(self._commands_raising_limits(key))
-        for at in indexes:
-            statement = self._statements[at]
+        for at, statement in own:
             if not (
                 at in raising or self._only_grants(statement) or self._only_promotes(statement)
             ):
@@ -234,8 +234,7 @@ class ScriptCommands:
             keyword: int(str(effective_value(QUEUES.name, keyword.lower(), queue[keyword.lower()])))
             for keyword in QUEUE_LIMITS
         }
-        for at in self._by_key[key]:
-            statement = self._statements[at]
+        for at, statement in self._by_key[key].items():
             command = statement.command
             if not (command and command.verb == "ALTER" and command.attributes):
                 return  # After a command other than an ALTER, the limits are not known.
@@ -253,7 +252,7 @@ class ScriptCommands:
     def _is_manual_sender(self, key: QmgrObject) -> bool:
         """Return whether a channel is a CLUSSDR before, during and after the script."""
         stored = {side.channel(key.qmgr, key.name).get(c.CHLTYPE) for side in self._sides} - {None}
-        stated = _stated_values((self._statements[at] for at in self._by_key[key]), "CHLTYPE")
+        stated = _stated_values(self._by_key[key].values(), "CHLTYPE")
         return stored | stated == {"CLUSSDR"}
 
     def _only_promotes(self, statement: ScriptStatement) -> bool:
@@ -350,20 +349,17 @@ class _Graph:
         }
 
     def _link(self, sources: Iterable[Node], targets: Iterable[Node]) -> None:
-        """Add an edge from each source node to each target node.
-
-        Nodes of the kind TO, for the candidates of a cluster choice, are treated as AT.
-        """
-        nodes = {(AT if kind == TO else kind, name) for kind, name in targets}
+        """Add an edge from each source node to each target node."""
+        nodes = set(targets)
         for kind, name in sources:
             # A blank name is an attribute that is not set, except that it is the root of the topic
             # tree.
             if name or kind == _TOPIC:
-                self.onward[AT if kind == TO else kind, name] |= nodes
+                self.onward[kind, name] |= nodes
 
     def _link_queues_and_channels(self, side: Network) -> None:
         for source, target in reachability_edges(side):
-            self._link([source], [target])
+            self._link([_as_hop(source)], [_as_hop(target)])
         # Any message on a queue manager can go to its dead-letter queue.
         for qmgr, queue in side.snapshot.distinct("queue_managers", (c.QMGR, c.DEADQ)):
             self._link([(AT, qmgr)], [(NAME, queue)])
@@ -502,6 +498,12 @@ class _Graph:
             records = (change.key for statement in statements for change in statement.authorities)
             return [self._node_of_authority(qmgr, record) for record in records]
         return [(AT, qmgr)]
+
+
+def _as_hop(node: Node) -> Node:
+    """Treat a node of the kind TO, for a candidate of a cluster choice, as one of the kind AT."""
+    kind, name = node
+    return (AT, name) if kind == TO else node
 
 
 def _names_matching_profile(names: set[str], profile: str) -> set[str]:
@@ -718,9 +720,9 @@ class MidwayCheck:
         self._examine_states(before for _, before, _ in failing)
         unsafe: dict[int, _Failures] = defaultdict(dict)
         for at, before, after in failing:
-            for put, failure in self._failures[after].items():
-                if put not in self._failures[before]:
-                    unsafe[at][put] = failure
+            new_failures = without_keys(self._failures[after], self._failures[before])
+            if new_failures:
+                unsafe[at] |= new_failures
         return dict(unsafe)
 
     def _risky_states(self, order: Sequence[int]) -> Iterator[tuple[int, _State]]:

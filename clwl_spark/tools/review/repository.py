@@ -19,7 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from functools import partial
-from itertools import combinations, product
+from itertools import chain, combinations, product
 from operator import attrgetter, call
 from pathlib import Path, PurePath
 from typing import Final, NamedTuple, TypeVar
@@ -41,7 +41,7 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.references import is_built_in
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import group_by, pick
+from clwl_spark.rows import group_by, only_keys, pick, without_keys
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.environments import infer_environments
 from clwl_spark.snapshots.group_changes import without_superseded_listings
@@ -326,8 +326,7 @@ def _needed_by_change(
     # All commands in `scripts` count as added.
     was = _commands_in(old - new)
     now = _commands_in({*(new - old), *scripts.items()})
-    either = was | now
-    changed = [either[key] for key in was.keys() ^ now.keys()]
+    changed = only_keys(was | now, was.keys() ^ now.keys()).values()
     changed_names = _object_names(changed)
     changed_words = _words(" ".join(statement.text for statement in changed))
 
@@ -809,7 +808,7 @@ def _same_qmgrs(old: Mapping[str, list[FileState]], new: Mapping[str, list[FileS
 
 
 def _states_except(states: Mapping[str, list[FileState]], qmgrs: set[str]) -> list[FileState]:
-    return [state for qmgr in states if qmgr not in qmgrs for state in states[qmgr]]
+    return list(chain.from_iterable(without_keys(states, qmgrs).values()))
 
 
 def _without_file_names(states: Sequence[FileState]) -> list[object]:

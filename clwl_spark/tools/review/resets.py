@@ -61,11 +61,13 @@ def _reset_concern(edit: Edit, define: Cause, lost: str, moved: Mapping[Put, flo
     """Report the `lost` attributes. `moved` has the message count of each put that they move."""
     puts = sorted(moved, key=lambda put: (-moved[put], put))
     text = f"{edit.name} on {edit.qmgr} loses {lost}, which the new definition omits"
+    verdict = Verdict.OK
     if puts:
+        verdict = Verdict.HARM
         text += f", so messages from {puts[0].qmgr} to {puts[0].target} are routed differently"
     finding = change_finding(
         Kind.RESET,
-        Verdict.HARM if puts else Verdict.OK,
+        verdict,
         text,
         [define],
         affected_flows((put, 1.0, moved[put]) for put in puts),
@@ -157,8 +159,8 @@ def _only_gains_routes(change: FlowChange) -> bool:
     # If no message arrived before, there is nothing to keep.
     if not any(ending.has_arrived for ending in change.before.eventual):
         return _gains_destination(change)
-    old_links = {link for link, _ in _link_shares(change.before)}
-    new_links = {link for link, _ in _link_shares(change.after)}
+    old_links = set(change.before.links)
+    new_links = set(change.after.links)
     keeps_all = old_links <= new_links and all(new for _, new in share_shifts(change).values())
     return keeps_all and (_gains_destination(change) or old_links < new_links)
 

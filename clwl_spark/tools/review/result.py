@@ -8,7 +8,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.compare import FlowChange
 from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row, optional_json, without_nulls
+from clwl_spark.rows import Row, only_keys, optional_json, without_nulls
 from clwl_spark.tools.shared.mqsc.findings import Kind
 
 _RESERVATIONS: Final = {
@@ -76,6 +76,10 @@ class Review:
         return [finding for finding in self.concerns if finding.verdict != Verdict.OK]
 
     @property
+    def flows_changed(self) -> int:
+        return sum(change.is_changed for change in self.flows)
+
+    @property
     def worst(self) -> Finding | None:
         """The review's most severe finding; None if the verdict is `ok`."""
         return min(self.problems, key=lambda finding: finding.verdict != Verdict.HARM, default=None)
@@ -99,9 +103,7 @@ class Review:
             text = "no definition changes, and no messages stop arriving"
 
         kinds = {finding.kind for finding in self.concerns if not finding.accepted}
-        reservations = ", and ".join(
-            reservation for kind, reservation in _RESERVATIONS.items() if kind in kinds
-        )
+        reservations = ", and ".join(only_keys(_RESERVATIONS, kinds).values())
         return f"{text}, but {reservations}." if reservations else f"{text}."
 
     def fails(self, verdict: Verdict) -> bool:
@@ -121,7 +123,7 @@ class Review:
             "findings": [finding.to_change_json() for finding in self.concerns],
             "changes": [cause._asdict() for cause in self.changes],
             "flows_compared": len(self.flows),
-            "flows_changed": sum(change.is_changed for change in self.flows),
+            "flows_changed": self.flows_changed,
             "old_problems": self.old_problems,
             "old_problems_in": "all flows" if self.is_exhaustive else "compared flows",
             "notes": [*self.notes],

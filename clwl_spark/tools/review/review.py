@@ -12,7 +12,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import Risk, attribute_declaration
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import Bind, DefBind, QmType, QueueType, Via
+from clwl_spark.mq.vocabulary import Bind, DefBind, QueueType, Via
 from clwl_spark.routing.paths.changes.effect import Effect, unchanged_paths
 from clwl_spark.routing.paths.changes.restart import after_restart
 from clwl_spark.routing.paths.compare import FlowChange, FlowComparison
@@ -34,7 +34,7 @@ from clwl_spark.tools.review.back_out import build_back_out
 from clwl_spark.tools.review.blame import Blame
 from clwl_spark.tools.review.disputed import disputed_concerns
 from clwl_spark.tools.review.faults import NewFaults
-from clwl_spark.tools.review.flows import FlowReview
+from clwl_spark.tools.review.flows import FlowReview, repositories_among
 from clwl_spark.tools.review.order import MidwayCheck
 from clwl_spark.tools.review.resets import reset_concerns
 from clwl_spark.tools.review.result import Review
@@ -442,7 +442,7 @@ def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concer
                 lost.setdefault(cluster, []).append(edit.cause)
     for cluster, causes in lost.items():
         members = after.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
-        repositories = {member[c.QMGR] for member in members if member[c.QMTYPE] == QmType.REPOS}
+        repositories = repositories_among(members)
         if len(repositories) == 1:
             text = f"{join_names(repositories)} is now the only full repository of {cluster}"
             yield change_finding(Kind.SINGLE_POINT, Verdict.OK, text, causes, about=("", cluster))

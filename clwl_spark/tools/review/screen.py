@@ -336,10 +336,9 @@ def first_lines(lines: Sequence[str], limit: int) -> list[str]:
 
 def review_totals(review: Review) -> str:
     """Return a review's last line, which counts changed objects, changed paths and old problems."""
-    changed = sum(flow.is_changed for flow in review.flows)
     among = "" if review.is_exhaustive else " in those flows"
     return (
-        f"Objects changed: {len(review.changes):,}. Flows changed: {changed:,} of "
+        f"Objects changed: {len(review.changes):,}. Flows changed: {review.flows_changed:,} of "
         f"{len(review.flows):,} compared. Earlier problems{among}, which do not count: "
         f"{review.old_problems:,}."
     )

@@ -34,8 +34,8 @@ from clwl_spark.mq.read.keywords import DEFAULT_OBJECTS
 from clwl_spark.mq.read.records import AuthorityKey
 from clwl_spark.mq.read.security import applies_to_rule
 from clwl_spark.mq.syntax import quote_name
-from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import CHLAUTH, QmType, QueueType, Usage
+from clwl_spark.mq.text.lists import join_names, only_name
+from clwl_spark.mq.vocabulary import CHLAUTH, QueueType, Usage
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.changes.operations import SENDING
 from clwl_spark.routing.paths.changes.scope import puts_through
@@ -64,6 +64,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.review.acceptance import Acceptance, Concern, Group
+from clwl_spark.tools.review.flows import repositories_among
 from clwl_spark.tools.shared.mqsc.edits import AUTHREC, AuthorityEdit, Edit, ObjectState
 from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
 from clwl_spark.tools.shared.mqsc.scripts import named_object
@@ -403,7 +404,7 @@ class UnprovenChanges:
         senders = {
             row[c.CHANNEL] for row in self._after.rows(CLUSTER_SENDERS, qmgr, c.CLUSTER, cluster)
         }
-        full = {row[c.QMGR] for row in rows if row[c.QMTYPE] == QmType.REPOS}
+        full = repositories_among(rows)
         reached = full & {row[c.QMGR] for row in rows if row[c.CHANNEL] in senders}
         if all(row[c.QMGR] != qmgr for row in rows):
             return True
@@ -420,8 +421,7 @@ class UnprovenChanges:
         for change in self._affected_flows:
             flow = change.before
             objects |= {(end.qmgr, end.queue) for end in flow.eventual if end.has_arrived}
-            for crossing in flow.crossings:
-                link = crossing.link
+            for link in flow.links:
                 objects.add((link.qmgr, link.xmitq))
                 objects.add((link.qmgr, link.channel))
                 objects.add((link.dest, link.channel))
@@ -818,7 +818,7 @@ def _doubt_finding(group: Sequence[_Doubt]) -> Finding:
         f"cannot confirm that {first.what}{where} is safe: {first.danger}",
         [*dict.fromkeys(cause for doubt in group for cause in doubt.causes)],
         fix=f"see what depends on it with {check}",
-        about=(qmgrs[0] if len(qmgrs) == 1 else "", first.name),
+        about=(only_name(qmgrs), first.name),
         value=" ".join(values),
         confirm=check,
     )
