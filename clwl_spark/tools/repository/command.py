@@ -154,11 +154,9 @@ def simulate_events(
     from clwl_spark.tools.repository.simulation import simulate_scenario
 
     story = read_scenario(events)
-    if isinstance(at, timedelta):
-        cluster = simulate_scenario(story, story.absolute_time(at))
-    else:
-        cluster = simulate_scenario(story, None if at is None else parse_time_option("--at", at))
-    names = [qmgr] if qmgr else sorted({node.name for node in cluster.alive()})
+    until = at if at is None or isinstance(at, timedelta) else parse_time_option("--at", at)
+    cluster = simulate_scenario(story, until)
+    names = [qmgr] if qmgr else sorted(cluster.alive_by_name())
     object_name = object_name and jms.queue_name(object_name)
     return RepositorySimulation(
         cluster, [inspect_repository(cluster, x, object_name) for x in names]

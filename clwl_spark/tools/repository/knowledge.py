@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any
 
 from clwl_spark.mq.text.plurals import plural
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_keys
 from clwl_spark.tables.timestamps import format_timestamp, optional_timestamp
 from clwl_spark.tools.repository.model import (
     CacheRecord,
@@ -124,8 +124,8 @@ def inspect_repository(cluster: Cluster, name: str, object_name: str | None = No
 
     known = selected(node.all_known())
     others = (other for other in cluster.alive() if other is not node)
-    defined = (record for other in others for record in other.own.values())
-    unknown = selected(record for record in defined if record.key not in node.cache)
+    defined = {key: record for other in others for key, record in other.own.items()}
+    unknown = selected(without_keys(defined, node.cache).values())
     stale = (_stale_row(cluster, record) for record in known)
     overdue = (_overdue_row(cluster, node, record) for record in known)
     return Knowledge(
@@ -168,16 +168,17 @@ def _key_columns(record: CacheRecord) -> Row:
 
 
 def _known_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
-    is_own = record.key in node.own
-    if is_own:
+    if record.key in node.own:
         _, since = cluster.changed[record.key][0]  # When its first version was created.
+        expires = None
     else:
         since = node.learned[record.key]
+        expires = format_timestamp(record.expires(cluster.periods), "seconds")
     return _key_columns(record) | {
         "how": _known_reason(node, record).value,
         "learned": format_timestamp(since, "seconds"),
         "published": format_timestamp(record.published, "seconds"),
-        "expires": None if is_own else format_timestamp(record.expires(cluster.periods), "seconds"),
+        "expires": expires,
         "attributes": dict(record.attributes),
     }
 
@@ -213,7 +214,7 @@ def _missing_row(cluster: Cluster, node: Node, record: CacheRecord) -> Row:
 def _missing_reason(
     cluster: Cluster, node: Node, record: CacheRecord
 ) -> tuple[UnknownReason, datetime | None]:
-    why, since = node.forgotten.get(record.key, (None, None))
+    why, since = node.forgotten.get(record.key, (UnknownReason.NEVER_OPENED, None))
     # An owner's incarnation grows with each REFRESH CLUSTER. `removed` has the incarnation up to
     # which RESET CLUSTER has removed each owner.
     repositories = (node, *cluster.full_repositories())
@@ -225,11 +226,9 @@ def _missing_reason(
     is_expected = (
         node.full or record.interest() in node.subscriptions or record.key.kind is RecordKind.TOPIC
     )
-    if why is UnknownReason.REFRESHED and is_expected:
+    if is_expected and why in (UnknownReason.NEVER_OPENED, UnknownReason.REFRESHED):
         return UnknownReason.NOT_RECEIVED, since
-    if why is not None:
-        return why, since
-    return (UnknownReason.NOT_RECEIVED if is_expected else UnknownReason.NEVER_OPENED), None
+    return why, since
 
 
 def _stale_row(cluster: Cluster, record: CacheRecord) -> Row | None:

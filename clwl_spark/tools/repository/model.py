@@ -193,6 +193,10 @@ class Node:
         yield from self.own.values()
         yield from self.cache.values()
 
+    def drop_subscriber(self, qmid: str) -> None:
+        for subscribers in self.subscribers.values():
+            subscribers.pop(qmid, None)
+
     def knows_topics(self) -> bool:
         return any(record.key.kind is RecordKind.TOPIC for record in self.all_known())
 
@@ -249,8 +253,11 @@ class Cluster:
         """Return the queue managers that still exist, whether running or stopped."""
         return [node for node in self.nodes.values() if node.ended is None]
 
+    def alive_by_name(self) -> dict[str, Node]:
+        return {node.name: node for node in self.alive()}
+
     def node(self, name: str) -> Node:
-        members = {member.name: member for member in self.alive()}
+        members = self.alive_by_name()
         if name not in members:
             names = ", ".join(sorted(members)) or "none yet"
             raise RepositoryError(

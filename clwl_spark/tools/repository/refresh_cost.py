@@ -95,11 +95,13 @@ def estimate_refresh_cost(case: RefreshCase) -> RefreshCost:
     # The file's introduction derives these formulas.
     repositories = min(FULL_REPOSITORIES_USED, case.full)
     own = 1 + case.own_queues + case.own_topics
-    other_partials = case.qmgrs - case.full - 1
-    is_pubsub = case.topics > 0
-    users = other_partials if is_pubsub else case.users
-    host_lookups = 0 if is_pubsub else case.hosts
-    introduced = case.full + (other_partials + case.topics - case.own_topics if is_pubsub else 0)
+    users = case.users
+    host_lookups = case.hosts
+    introduced = case.full
+    if case.topics > 0:
+        users = case.qmgrs - case.full - 1  # All the other partial repositories.
+        host_lookups = 0
+        introduced += users + case.topics - case.own_topics
     return RefreshCost(
         publications=own * repositories,
         between_full=own * (case.full - 1),

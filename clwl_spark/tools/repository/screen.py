@@ -14,7 +14,7 @@ from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS, column_default
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, pick, without_empty
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.repository.knowledge import Knowledge
@@ -140,10 +140,8 @@ def _visible_row(row: Row) -> tuple[str, ...]:
 
 def _notable_attributes(table: str, attributes: Mapping[str, str]) -> Iterator[str]:
     """Yield as MQSC the attributes that are not at MQ's default, and those always shown."""
-    for name, text in attributes.items():
+    for name, text in without_empty(attributes).items():
         default = column_default(table, name)
-        if not text:
-            continue
         # The attributes are text here. The type of the default says how to convert them back.
         value = _BOOLEANS[text] if isinstance(default, bool) else text
         if name in _ALWAYS_SHOWN or str(value) != str(default):

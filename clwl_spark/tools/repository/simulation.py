@@ -31,12 +31,13 @@ the simulation assumes:
 
 import heapq
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from copy import deepcopy
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tools.repository.model import (
     CacheRecord,
     Cluster,
@@ -125,7 +126,7 @@ def _answer_subscription(cluster: Cluster, full: Node, sender: Node, interest: I
     if not full.full:
         return
     full.subscribers.setdefault(interest, {})[sender.qmid] = cluster.now
-    keys = [ObjectKey(*interest, owner) for owner in cluster.nodes if owner != sender.qmid]
+    keys = [ObjectKey(*interest, owner) for owner in other_than(cluster.nodes, sender.qmid)]
     for records in (full.own, full.cache, full.deleted):
         for key in filter(records.__contains__, keys):
             send_message(cluster, MessageKind.ANSWER, (full, sender), records[key])
@@ -138,7 +139,7 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
     """
     record: CacheRecord = message.body
     is_from_owner_to_full = node.full and message.kind is MessageKind.PUBLICATION
-    was_member = sender.qmid in _current_members(cluster, node)
+    was_member = sender.qmid in _unexpired(cluster, node.members)
     if is_from_owner_to_full:
         node.members[sender.qmid] = cluster.now
     # After RESET CLUSTER, the owner's records are ignored until it refreshes or joins again.
@@ -154,8 +155,7 @@ def _receive_record(cluster: Cluster, node: Node, sender: Node, message: Reposit
     # A full repository can forget a partial one, as after its own REFRESH CLUSTER.
     was_forgotten = not was_member and not sender.full
     if is_from_owner_to_full and _is_join_or_refresh(record, cached):
-        for subscribers in node.subscribers.values():
-            subscribers.pop(sender.qmid, None)  # Its old subscriptions are dropped.
+        node.drop_subscriber(sender.qmid)  # Its old subscriptions are dropped.
         _send_broadcast_records(cluster, node, sender)
     elif is_from_owner_to_full and was_forgotten:
         _send_broadcast_records(cluster, node, sender)
@@ -228,22 +228,24 @@ def _notify_subscribers(
     repositories, and about any record with `to_all`. Once the cluster has had a topic, every member
     has cached all the others, so all are told about queue managers too.
     """
-    oldest = cluster.now - cluster.periods.expiry
-    subscribers = full.subscribers.get(record.interest(), {})
-    qmids = [qmid for qmid, at in subscribers.items() if at > oldest]
+    qmids = _unexpired(cluster, full.subscribers.get(record.interest(), {}))
     is_broadcast = record.key.kind is RecordKind.TOPIC or _is_full_repository(record)
     if to_all or is_broadcast or (record.key.kind is RecordKind.QMGR and full.had_topics):
-        qmids += _current_members(cluster, full)
+        qmids += _unexpired(cluster, full.members)
 
     for qmid in dict.fromkeys(qmids):
-        node = cluster.nodes[qmid]
-        if node.qmid != record.key.owner and not node.full and node.ended is None:
-            send_message(cluster, MessageKind.NOTICE, (full, node), record)
+        _send_notice(cluster, full, cluster.nodes[qmid], record)
 
 
-def _current_members(cluster: Cluster, full: Node) -> list[str]:
+def _send_notice(cluster: Cluster, full: Node, member: Node, record: CacheRecord) -> None:
+    if member.qmid != record.key.owner and not member.full and member.ended is None:
+        send_message(cluster, MessageKind.NOTICE, (full, member), record)
+
+
+def _unexpired(cluster: Cluster, renewed_at: Mapping[str, datetime]) -> list[str]:
+    """Return the QMIDs of the members or subscribers that have renewed in time."""
     oldest = cluster.now - cluster.periods.expiry
-    return [qmid for qmid, at in full.members.items() if at > oldest]
+    return [qmid for qmid, at in renewed_at.items() if at > oldest]
 
 
 def _subscribe_to_owner(cluster: Cluster, node: Node, record: CacheRecord) -> None:
@@ -305,9 +307,7 @@ def _broadcast_members(cluster: Cluster, full: Node) -> None:
     ]
     for qmid in full.members:
         for record in qmgrs:
-            member = cluster.nodes[qmid]
-            if record.key.owner != qmid and member.ended is None and not member.full:
-                send_message(cluster, MessageKind.NOTICE, (full, member), record)
+            _send_notice(cluster, full, cluster.nodes[qmid], record)
 
 
 def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) -> None:
@@ -321,8 +321,7 @@ def _remove_owner(cluster: Cluster, node: Node, owner: str, incarnation: int) ->
         if key.owner == owner and record.incarnation <= incarnation:
             _drop_record(node, key, UnknownReason.RESET, cluster)
     node.members.pop(owner, None)
-    for subscribers in node.subscribers.values():
-        subscribers.pop(owner, None)
+    node.drop_subscriber(owner)
 
 
 def advance_time(cluster: Cluster, until: datetime) -> None:
@@ -505,14 +504,15 @@ def _connect(cluster: Cluster, event: Event) -> None:
 def _purge_messages(cluster: Cluster, event: Event) -> None:
     """Delete the repository messages for a queue manager from its command queue and all xmitqs."""
     node = cluster.node(str(event.qmgr))
-    lost = len(node.inbox) + sum(message.to == node.qmid for message in cluster.held)
+    for_others = deque(message for message in cluster.held if message.to != node.qmid)
+    lost = len(node.inbox) + len(cluster.held) - len(for_others)
     if not lost:
         raise RepositoryError(
             "the purge event has nothing to delete: no repository messages are waiting for "
             f"{node.name}. Add a stop or disconnect event before it in the --events file"
         )
     node.inbox.clear()
-    cluster.held = deque(message for message in cluster.held if message.to != node.qmid)
+    cluster.held = for_others
 
 
 def _event_nodes(cluster: Cluster, event: Event) -> tuple[Node, Node]:
@@ -540,7 +540,7 @@ def _retry_held_messages(cluster: Cluster) -> None:
 
 def _join_cluster(cluster: Cluster, event: Event) -> None:
     name = str(event.qmgr)
-    if any(node.name == name for node in cluster.alive()):
+    if name in cluster.alive_by_name():
         raise RepositoryError(
             f"{name} cannot join: it is already in cluster {cluster.name}. Remove the second join "
             "event from the --events file"
@@ -587,7 +587,7 @@ def _lose_qmgr(cluster: Cluster, event: Event) -> None:
 
 
 def _recreate_qmgr(cluster: Cluster, event: Event) -> None:
-    if any(node.name == event.qmgr for node in cluster.alive()):
+    if event.qmgr in cluster.alive_by_name():
         _lose_qmgr(cluster, event)
     _join_cluster(cluster, event)
 
@@ -676,7 +676,7 @@ def _reset_cluster(cluster: Cluster, event: Event) -> None:
     qmid = str(event.qmid)
     owner = cluster.nodes.get(qmid)
     if owner is None or owner is node:
-        others = ", ".join(sorted(known for known in cluster.nodes if known != node.qmid))
+        others = ", ".join(sorted(other_than(cluster.nodes, node.qmid)))
         raise RepositoryError(
             f"cannot run RESET CLUSTER for QMID {qmid}: it must be the QMID of another queue "
             f"manager in the cluster. In the --events file, use one of these: {others}"
@@ -716,10 +716,7 @@ def _restore_qmgr(cluster: Cluster, event: Event) -> None:
 
 def _hand_over_members(cluster: Cluster, node: Node) -> None:
     """Make the users of a demoted full repository register with the remaining ones."""
-    users = {
-        *node.members,
-        *(qmid for subscribers in node.subscribers.values() for qmid in subscribers),
-    }
+    users = set(node.members).union(*node.subscribers.values())
     node.members.clear()
     node.subscribers.clear()
     _deliver(cluster)
@@ -755,7 +752,7 @@ def _qmtype(node: Node) -> str:
 
 
 def simulate_scenario(
-    story: Scenario, until: datetime | None = None, periods: Periods | None = None
+    story: Scenario, until: datetime | timedelta | None = None, periods: Periods | None = None
 ) -> Cluster:
     """Simulate a cluster's repositories through a scenario's events, up to `until` or the last.
 

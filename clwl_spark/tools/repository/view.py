@@ -501,9 +501,9 @@ def _collect_objects(frame: DataFrame, now: datetime) -> list[Row]:
     for row in rows:
         if _SINCE in row:
             row["age_seconds"] = int((now - row[_SINCE].astimezone(UTC)).total_seconds())
-        for name in (_SINCE, "last_seen"):
-            if row.get(name) is not None:
-                row[name] = format_timestamp(row[name], "seconds")
+            row[_SINCE] = format_timestamp(row[_SINCE], "seconds")
+        if row.get("last_seen") is not None:
+            row["last_seen"] = format_timestamp(row["last_seen"], "seconds")
         if ATTRIBUTES in row:
             in_order = _DISPLAYED_ATTRIBUTES[RecordKind(row[c.KIND])]
             row[ATTRIBUTES] = without_nulls({name: row[ATTRIBUTES].get(name) for name in in_order})
@@ -534,15 +534,13 @@ def _refresh_costs(
         )
     )
     counts = {row[c.CLUSTER]: row.asDict() for row in counted.collect()}
-    # The estimate needs at least one full and one partial repository.
-    cases = (
-        (cluster, _worst_refresh_case(counts[cluster], cluster, known, qmgr))
-        for cluster, role in clusters.items()
-        if role == "PARTIAL" and 1 <= counts[cluster]["full"] < counts[cluster]["qmgrs"]
-    )
-    return [
-        {"cluster": cluster, **estimate_refresh_cost(case).to_json()} for cluster, case in cases
-    ]
+    costs = []
+    for cluster, role in clusters.items():
+        # The estimate needs at least one full and one partial repository.
+        if role == "PARTIAL" and 1 <= counts[cluster]["full"] < counts[cluster]["qmgrs"]:
+            case = _worst_refresh_case(counts[cluster], cluster, known, qmgr)
+            costs.append({"cluster": cluster, **estimate_refresh_cost(case).to_json()})
+    return costs
 
 
 def _if_kind(kind: RecordKind, column: str) -> Column:
