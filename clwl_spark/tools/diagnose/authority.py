@@ -51,6 +51,14 @@ def channel_subjects(qmgr: str, channel: str) -> tuple[tuple[str, ...], ...]:
     return (("status", qmgr, channel), ("channel", channel)) if channel else ()
 
 
+def merged_values(events: Iterable[LogEvent]) -> dict[str, str]:
+    """Merge the fields of log events. Those of a later item win."""
+    values: dict[str, str] = {}
+    for event in events:
+        values.update(event.values)
+    return values
+
+
 def authority_findings(
     events: Iterable[LogEvent], is_old: Callable[[LogEvent], bool]
 ) -> Iterator[Finding]:
@@ -60,9 +68,7 @@ def authority_findings(
         alike = [event for event in group if event.meaning.kind == group[0].meaning.kind]
         latest = max(alike, key=lambda event: event.order)
         # The fields of the latest entry win.
-        values: dict[str, str] = {}
-        for event in (*reversed(group), latest):
-            values.update(event.values)
+        values = merged_values([*reversed(group), latest])
         values |= {"qmgr": denial.qmgr, "name": denial.user}
 
         finding = _denial_finding(denial, group, latest.meaning, values)

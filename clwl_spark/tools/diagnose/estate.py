@@ -178,9 +178,14 @@ class _Checks:
         # Use the bind option that most of its messages have, since it can change the path.
         binds = sum_by((other.bind, self.traffic[other]) for other in recorded)
         put = replace(put, bind=max(binds, key=binds.__getitem__, default=put.bind))
-        diagnosis = _diagnose_unranked(usage_of(put, self.history, standbys))
+        usage = usage_of(put, self.history, standbys)
+        diagnosis = _diagnose_unranked(usage)
+
+        # Add the settings that make this put's split uneven, and check their fixes by simulation.
+        findings = [*diagnosis.findings, *split_findings(usage, put, diagnosis.findings)]
+        findings = with_simulated_fixes(self.paths, put, findings)
         split, skew_causes = self._explain_split(put, recorded, algorithm)
-        return replace(diagnosis, findings=[*diagnosis.findings, *skew_causes]), split
+        return replace(diagnosis, findings=[*findings, *skew_causes]), split
 
     def _explain_split(
         self, put: Put, recorded: Sequence[Put], algorithm: Algorithm
@@ -221,9 +226,7 @@ class _Checks:
 
 def _diagnose_unranked(usage: FlowUsage) -> Diagnosis:
     """Run all checks on a snapshot and its traffic, without merging or ranking the findings."""
-    paths = usage.paths
-    put_to_explain = usage.asked
-    network = paths.network
+    network = usage.paths.network
     findings = [*snapshot_findings(usage), *risk_findings(network.snapshot)]
     examined = Examined(
         qmgrs=len(network.defined),
@@ -232,10 +235,6 @@ def _diagnose_unranked(usage: FlowUsage) -> Diagnosis:
         messages=round(sum(usage.traffic.values())),
         messages_of_other_times=round(sum(usage.history.other_times.values())),
     )
-    # Add the settings that make this put's split uneven, and check their fixes by simulation.
-    if put_to_explain:
-        findings += [*split_findings(usage, put_to_explain, findings)]
-        findings = with_simulated_fixes(paths, put_to_explain, findings)
     return Diagnosis(
         findings,
         examined,

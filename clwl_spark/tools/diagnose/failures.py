@@ -20,6 +20,7 @@ from clwl_spark.mq.evidence.catalog import client_cause, fill_template, reason_c
 from clwl_spark.mq.evidence.error_logs import ErrorLogs
 from clwl_spark.mq.evidence.failed_calls import Call, FailedCalls, Occurrences
 from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.text.lists import only_name
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import REASON_TEXTS, ObjectType, Reason
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
@@ -218,8 +219,6 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
             "A retry cannot succeed."
         )
 
-    # A 2035 is only a hint, so that the queue manager's log entry on the denial absorbs it.
-    is_denied = code == NOT_AUTHORIZED
     # Browsed dead letters explain the vaguer findings that this queue manager, or an unnamed one,
     # has dead letters.
     dead_letters = (("dead letters", put.qmgr), ("dead letters", ""))
@@ -227,7 +226,7 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
     if code in (Reason.UNKNOWN_REMOTE_Q_MGR, Reason.CLUSTER_RESOLUTION_ERROR):
         command = commands.display("CLUSQMGR", "*", "QMTYPE", "STATUS")
     confirm = f"{command} on {put.qmgr}" if put.qmgr else command
-    return Finding(
+    finding = Finding(
         f"reason-{code}",
         put.qmgr,
         put.object_name,
@@ -237,10 +236,17 @@ def _failed_put_finding(failure: Failure, code: int, prefixes: Sequence[str]) ->
         confirm=confirm,
         evidence=(failure.evidence,),
         held=failure.messages,
-        depth=Depth.HINT if is_denied else Depth.ERROR,
-        subjects=(denial_subject(put.qmgr, put.object_name),) if is_denied else (),
+        depth=Depth.ERROR,
         explains=() if failure.queue is None else dead_letters,
     )
+    return _as_hint_if_denied(finding, code, denial_subject(put.qmgr, put.object_name))
+
+
+def _as_hint_if_denied(finding: Finding, reason: int, subject: tuple[str, ...]) -> Finding:
+    """Make a 2035 only a hint, so that the queue manager's log entry on the denial absorbs it."""
+    if reason != NOT_AUTHORIZED:
+        return finding
+    return replace(finding, depth=Depth.HINT, subjects=(subject,))
 
 
 def _replay_failure(
@@ -417,8 +423,7 @@ def _logged_call_finding(
     is_named = call.name or call.channel or call.user
     if is_recent and is_named and call.reason not in _TRANSIENT_REASONS:
         finding = replace(finding, impact=Impact.HARM)
-    if paths:
-        finding = _check_against_definitions(finding, call, paths, find_stored)
+    finding = _check_against_definitions(finding, call, paths, find_stored)
     if is_old:
         note = f"The log shows no such failure after {occurrences.time[:19]}."
         finding = replace(finding, summary=f"{finding.summary} {note}")
@@ -428,7 +433,7 @@ def _logged_call_finding(
 def reason_finding(call: Call, paths: Paths | None, find_stored: FindStored) -> Finding:
     """Build the finding for a reason code that the user gave without queue manager or queue."""
     finding = _call_finding(call, Evidence("", 0, f"reason {call.reason}, as you specified"))
-    return _check_against_definitions(finding, call, paths, find_stored) if paths else finding
+    return _check_against_definitions(finding, call, paths, find_stored)
 
 
 def _has_only_reason(call: Call, occurrences: Occurrences) -> bool:
@@ -446,10 +451,7 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
     as_user = f" as user {call.user}" if call.user else ""
     summary = f"{what}{as_user}: {reason_code(call.reason)}. {client_cause(call.cause).meaning}"
     fix, confirm = _advice_templates(call)
-    # This key merges a 2035 into the queue manager's finding on that denial.
-    is_denied = call.reason == NOT_AUTHORIZED
-    target = "" if call.verb == "connect" else call.name or "*"
-    return Finding(
+    finding = Finding(
         f"reason-{call.reason}",
         call.qmgr,
         call.name or call.channel or call.user or call.host,
@@ -459,9 +461,10 @@ def _call_finding(call: Call, evidence: Evidence) -> Finding:
         established=False,
         confirm=fill_template(confirm, values),
         evidence=(evidence,),
-        depth=Depth.HINT if is_denied else Depth.ERROR,
-        subjects=(denial_subject(call.qmgr, target, call.user),) if is_denied else (),
+        depth=Depth.ERROR,
     )
+    target = "" if call.verb == "connect" else call.name or "*"
+    return _as_hint_if_denied(finding, call.reason, denial_subject(call.qmgr, target, call.user))
 
 
 def _advice_templates(call: Call) -> tuple[str, str]:
@@ -533,12 +536,14 @@ def _authority_fix(call: Call) -> str:
 
 
 def _check_against_definitions(
-    finding: Finding, call: Call, paths: Paths, find_stored: FindStored
+    finding: Finding, call: Call, paths: Paths | None, find_stored: FindStored
 ) -> Finding:
     """Return the finding on a failed MQ call, with its cause if the MQ definitions show one.
 
     The finding's severity is never raised.
     """
+    if not paths:
+        return finding
     network = paths.network
     qmgr = call.qmgr or _infer_qmgr(call, network)
     note = _connection_note(call, qmgr, network)
@@ -583,7 +588,7 @@ def _infer_qmgr(call: Call, network: Network) -> str:
     if len(names) > 1 and call.name and call.reason != Reason.UNKNOWN_OBJECT_NAME:
         network.prefetch(names)
         names = [name for name in names if network.queue(name, call.name)]
-    return names[0] if len(names) == 1 else ""
+    return only_name(names)
 
 
 def _connection_note(call: Call, qmgr: str, network: Network) -> str:

@@ -256,7 +256,12 @@ class _Sorter:
 
         is_configuration = _has_configuration(text)
         if path and not (is_evidence or is_configuration):
-            if self._list_traffic_or_binary(name, path, head, text):
+            # Traffic and binaries need not be searched for logs or definitions.
+            if _is_traffic(name, head, text):
+                self.found.traffic.append((name, path))
+                return
+            if is_binary(text):
+                self.found.not_recognized(name)
                 return
             is_table = name.lower().endswith(_TABLES)
             is_configuration = not is_table and _reads_as_configuration(text, name)
@@ -269,20 +274,6 @@ class _Sorter:
                 self.found.not_recognized(name)
             else:
                 self.found.traffic.append((name, path))
-
-    def _list_traffic_or_binary(self, name: str, path: Path, head: bytes, text: str) -> bool:
-        """Record a file as traffic or as an unrecognized binary; return False if it is neither.
-
-        Such a file need not be searched for logs or definitions. `head` and `text` are its first
-        block, as bytes and decoded.
-        """
-        if _is_traffic(name, head, text):
-            self.found.traffic.append((name, path))
-            return True
-        if is_binary(text):
-            self.found.not_recognized(name)
-            return True
-        return False
 
     def _classify(self, blocks: Iterator[str], name: str, *, is_configuration: bool) -> bool:
         """Collect a file's logs, browsed messages and definitions; return whether it has any.

@@ -20,7 +20,7 @@ from clwl_spark.mq.evidence.error_logs import ErrorLogs, LogEvent, Order, format
 from clwl_spark.mq.evidence.log_entries import Log
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact
-from clwl_spark.tools.diagnose.authority import authority_findings
+from clwl_spark.tools.diagnose.authority import authority_findings, merged_values
 
 StatusLookup = Callable[[str, str], str | None]
 """Returns the status of a queue manager's message channel: '' = not captured, None = no channel."""
@@ -492,9 +492,7 @@ def _error_finding(errors: Sequence[LogEvent]) -> Finding:
         }
     )
     # Merge the entries' fields. Those of the cause win.
-    values: dict[str, str] = {}
-    for error in reversed(errors):
-        values.update(error.values)
+    values = merged_values(reversed(errors))
     values |= {"qmgr": cause.qmgr, "id": cause.message_id, "text": cause.message}
     values["host"] = " or ".join(hosts[:3]) or values.get("host", "")
     if meaning.role == "unknown" and "reason" not in cause.values:

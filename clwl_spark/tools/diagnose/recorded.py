@@ -95,13 +95,15 @@ def _unless_refuted(finding: Finding, refuted: set[StoredCause]) -> Finding:
     # down.
     causes = finding.root_causes or {StoredCause("CHANNEL_DOWN", finding.qmgr, finding.object)}
     # Messages met the fault if MQ recorded that, or if routed messages ended because of it.
-    is_seen = finding.recorded or (
-        finding.root_causes and any(flow.messages for flow in finding.flows)
-    )
+    is_seen = finding.recorded or (finding.root_causes and _has_routed_messages(finding))
     if is_seen or not causes <= refuted:
         return finding
     summary = f"MQ recorded messages that this did not stop. The snapshot shows: {finding.summary}"
     return replace(finding, summary=summary, impact=Impact.RECOVERED, established=False)
+
+
+def _has_routed_messages(finding: Finding) -> bool:
+    return any(flow.messages for flow in finding.flows)
 
 
 def _recorded_endings(inquiry: Inquiry, history: History) -> Iterator[Finding]:
@@ -179,11 +181,7 @@ def _with_unknown_binding(finding: Finding) -> Finding:
     """
     # Harm stays if messages were seen waiting or dead-lettered (`held`), or if it rests on no
     # routed messages.
-    if (
-        finding.impact != Impact.HARM
-        or finding.held
-        or not any(flow.messages for flow in finding.flows)
-    ):
+    if finding.impact != Impact.HARM or finding.held or not _has_routed_messages(finding):
         return finding
     summary = f"{finding.summary} This assumes DEFBIND, because the bind option was not recorded."
     return replace(finding, summary=summary, impact=Impact.SUSPECTED, established=False)

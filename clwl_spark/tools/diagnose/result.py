@@ -11,7 +11,7 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.findings import MAX_LISTED, Finding, Impact
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import group_by, json_list, optional_json
+from clwl_spark.rows import group_by, json_list, optional_json, pick, without_empty
 
 if TYPE_CHECKING:  # A diagnosis of logs needs no engine.
     from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
@@ -47,8 +47,8 @@ class Examined:
     @property
     def text(self) -> str:
         """A sentence that says how many files, log entries and so on a diagnosis examined."""
-        counts = ((getattr(self, name), nouns) for name, nouns in _NOUNS.items())
-        parts = [counted(count, *nouns) for count, nouns in counts if count]
+        counts = without_empty(pick(asdict(self), _NOUNS))
+        parts = [counted(count, *_NOUNS[name]) for name, count in counts.items()]
         return f"Examined {', '.join(parts) or 'nothing'}."
 
 

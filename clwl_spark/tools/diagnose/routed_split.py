@@ -106,7 +106,7 @@ class _Simulation:
     traffic: Traffic
 
     @cached_property
-    def messages(self) -> pa.Table:
+    def latest(self) -> pa.Table:
         """The latest messages of each sender whose traffic passes one of the choosing hops."""
         choosers = {hop.place.qmgr for hop in self.choosing}
         senders = {
@@ -119,7 +119,18 @@ class _Simulation:
     @cached_property
     def rows(self) -> list[Row]:
         """The counted hops of those messages, under the current definitions."""
-        return _route(self.paths, self.messages, self.traffic.options)
+        return _route(self.paths, self.latest, self.traffic.options)
+
+    @property
+    def messages(self) -> int:
+        return _own_messages(self.rows)
+
+    @property
+    def has_bound(self) -> bool:
+        return any(row[IS_OWN] and row[c.BOUND] for row in self.rows)
+
+    def choices(self, hop: Hop) -> Split:
+        return _hop_split(hop, self.rows)
 
     def after(self, fix: Sequence[str]) -> list[Row]:
         """Return the counted hops of the same messages after the MQSC commands in `fix` have run.
@@ -128,7 +139,7 @@ class _Simulation:
         """
         try:
             fixed = paths_after_commands(self.paths, fix)
-            return _route(fixed, self.messages, self.traffic.options)
+            return _route(fixed, self.latest, self.traffic.options)
         except ClwlError:
             return []
 
@@ -187,9 +198,13 @@ class _SkewAnalysis:
     findings: list[Finding] = field(default_factory=list)
     is_catching_up: bool = False
 
+    @property
+    def _routed(self) -> StoredSplit | _Simulation:
+        return self.stored or self.simulation
+
     def add_routed_shares(self) -> None:
         """Add the share of the put's messages that arrives on each host."""
-        messages = self.stored.messages if self.stored else _own_messages(self.simulation.rows)
+        messages = self._routed.messages
         self.split = replace(
             self.split,
             messages=messages,
@@ -208,7 +223,7 @@ class _SkewAnalysis:
 
             if stored and not stored.with_reason(hop, ShareReason.SHARED_CHANNELS):
                 continue
-            chosen = stored.choices(hop) if stored else _hop_split(hop, self.simulation.rows)
+            chosen = self._routed.choices(hop)
             if chosen.is_skewed and _sharers(hop, self.simulation.rows):
                 self.split, finding = _with_shared_channels(
                     self.split, hop, chosen, self.simulation
@@ -226,11 +241,7 @@ class _SkewAnalysis:
         records = with_recorded_end(simulation.traffic.records).where(is_put(simulation.put))
         counts = records.groupBy(RECORDED_END).count().collect()
         ends.recorded = Counter({qmgr: messages for qmgr, messages in counts if qmgr})
-        if self.stored:
-            has_bound = self.stored.has_bound
-        else:
-            has_bound = any(row[IS_OWN] and row[c.BOUND] for row in simulation.rows)
-        ends.doubt = _doubt(simulation.choosing, has_bound=has_bound)
+        ends.doubt = _doubt(simulation.choosing, has_bound=self._routed.has_bound)
         if ends.recorded and self.stored:
             # The stored shares follow the records, and so would always agree with them.
             ends.routed = _arrivals(simulation.rows)

@@ -38,7 +38,7 @@ from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut, alter_queue
 from clwl_spark.routing.paths.subscription_scopes import excluded_subscriptions
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, without_keys
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.sources import PutSplit, SplitDestination
 from clwl_spark.tools.diagnose.stored_split import hop_weights, is_limited
@@ -67,9 +67,8 @@ def predict_split(paths: Paths, flow: Flow, algorithm: Algorithm) -> PutSplit:
     left_out |= _not_chosen(paths.network, flow, algorithm)
 
     destinations = [SplitDestination(*place, share) for place, share in shares.items()]
-    destinations += [
-        SplitDestination(*place, 0.0, why) for place, why in left_out.items() if place not in shares
-    ]
+    unused = without_keys(left_out, shares)
+    destinations += [SplitDestination(*place, 0.0, why) for place, why in unused.items()]
     destinations.sort(key=lambda destination: (-destination.share, destination))
     notes = binding_notes([flow])
     return PutSplit(flow.put, destinations, flow.is_publication, binding_notes=notes)

@@ -83,9 +83,7 @@ class StoredSplit:
     def catching_up(self, hop: Hop) -> list[Finding]:
         """Return a finding for each host that got more than its share because it was behind."""
         rows = self.with_reason(hop, ShareReason.CATCHING_UP)
-        chosen: Counter[str] = Counter()
-        for row in rows:
-            chosen[row.host or ""] += row.messages
+        chosen = Counter(sum_by((row.host or "", row.messages) for row in rows))
         return [
             _catching_up_finding(hop, host, chosen)
             for host, share in hop_weights(hop).items()
