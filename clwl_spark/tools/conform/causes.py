@@ -12,7 +12,7 @@ from pyspark.sql import functions as F
 from clwl_spark.checks.splits import ShareVerdict, Split, as_shares
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import EXIT, RESUMED, rule_numbers_in_order
-from clwl_spark.mq.text.lists import other_than
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import LARGEST_STEP, Algorithm, DefBind, reason_text
 from clwl_spark.routing.paths.model import Put
@@ -25,7 +25,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import format_micros
 from clwl_spark.tools.conform.choices import Plan
-from clwl_spark.tools.conform.match import FIRST_SEQ, HAS_MOVED, RECORD_COUNT, SEEN
+from clwl_spark.tools.conform.match import FIRST_SEQ, HAS_MOVED, RECORD_COUNT, SEEN, seen_route
 from clwl_spark.tools.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.tools.conform.share_causes import fitting_weights
 from clwl_spark.tools.explain.wording import elimination_reasons, verdict_text
@@ -79,7 +79,7 @@ def _describe_record(
     The SEEN columns of `record` are what MQ recorded, and its other route columns are the
     prediction. HAS_MOVED means that a bound message left the route of its handle.
     """
-    seen = destination_text({name: record[column] for name, column in SEEN.items()})
+    seen = destination_text(seen_route(record))
     if record[HAS_MOVED]:
         return "moved handle", "they left the route of their open or group", ("BINDING",)
     if record[SEEN[c.REASON]]:
@@ -220,7 +220,7 @@ def verdict_summary(conformity: Conformity) -> str:
     moved = messages_of("moved handle")
     invalid = messages_of("eliminated route", "unknown route", "other result")
     counts = Counter(share["verdict"] for share in conformity.shares)
-    shares = ", ".join(f"{each} ({counts[each]:,})" for each in ShareVerdict if each in counts)
+    shares = ", ".join(f"{each} ({counts[each]:,})" for each in among(ShareVerdict, counts))
     return (
         f"{conformity.verdict.upper()}: of {counted(conformity.compared, 'message')}, "
         f"{invalid:,} had a route or result that the rules exclude, and {moved:,} left a bound "

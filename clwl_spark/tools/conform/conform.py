@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from operator import attrgetter, itemgetter
 from typing import Final
 
 from clwl_spark.checks.splits import ShareVerdict, Split, compare_splits
@@ -11,7 +12,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, json_list, pick
+from clwl_spark.rows import Row, group_by, json_list, pick, sum_by, without_empty, without_nulls
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import OBSERVED_COUNTS, OBSERVED_ROUTES, OUTCOMES
@@ -38,6 +39,7 @@ from clwl_spark.tools.conform.match import (
     compare_channel_counts,
     count_without_message,
     match_records,
+    seen_route,
 )
 from clwl_spark.tools.conform.model import Conformity, Difference, Disagreement
 from clwl_spark.tools.conform.names import collect_tally
@@ -150,12 +152,13 @@ class _RouteComparison:
         disagreements = self._with_starts(disagreements, faulty_senders)
 
         compared = self._compared
+        by_queue_manager = _agreement_by(compared, [c.QMGR])
         return Conformity(
             seen=_count_records(self._selected),
             compared=_count_records(compared),
-            agree=_count_records([row for row in compared if row[AGREES]]),
+            agree=sum(row["agree"] for row in by_queue_manager),
             by_object=_agreement_by(compared, [c.QMGR, c.OBJECT_NAME]),
-            by_queue_manager=_agreement_by(compared, [c.QMGR]),
+            by_queue_manager=by_queue_manager,
             by_channel=_agreement_by_channel(compared),
             not_compared=self._count_skip_reasons(),
             first_disagreements=with_context(self._lake, disagreements),
@@ -217,11 +220,12 @@ class _RouteComparison:
         Without a difference, the message only took another turn.
         """
         rows = _first_disagreements(self._compared)
+        by_sender = group_by(differences, attrgetter("qmgr"))
+        totals = sum_by((row[c.QMGR], row[RECORD_COUNT]) for row in self._compared)
         explained = []
         for row in rows[: self._most]:
-            qmgr = row[c.QMGR]
-            own = [difference for difference in differences if difference.qmgr == qmgr]
-            total = _count_records([other for other in self._compared if other[c.QMGR] == qmgr])
+            own = by_sender.get(row[c.QMGR], [])
+            total = totals[row[c.QMGR]]
             fits = max(total - sum(difference.messages for difference in own), 0)
             why = "both routes are valid, and earlier or unseen messages decide whose turn it is"
             first = replace(_disagreement(row), cause="UNKNOWN", why=why, fits=fits, of=total)
@@ -269,8 +273,7 @@ class _RouteComparison:
             sums[no_outcome] -= sum(missing_by_reason.values())
         return [
             {c.REASON: reason, "n": int(sums[reason])}
-            for reason in sorted(sums, key=lambda reason: (-sums[reason], reason))
-            if sums[reason]
+            for reason in sorted(without_empty(sums), key=lambda reason: (-sums[reason], reason))
         ]
 
 
@@ -322,9 +325,7 @@ def _agreement_by_channel(compared: Sequence[Row]) -> list[Row]:
         seen = row[f"seen_{c.CHANNEL}"] or agreed
         channel_by_count = {"predicted": row[c.CHANNEL], "seen": seen, "agree": agreed}
         zeros = dict.fromkeys(channel_by_count, 0)
-        for count, channel in channel_by_count.items():
-            if channel is None:
-                continue
+        for count, channel in without_nulls(channel_by_count).items():
             empty_entry = {c.QMGR: row[c.QMGR], c.CHANNEL: channel, **zeros}
             entry = entries.setdefault((row[c.QMGR], channel), empty_entry)
             entry[count] += int(row[RECORD_COUNT])
@@ -337,13 +338,10 @@ def _first_disagreements(compared: Sequence[Row]) -> list[Row]:
     Each result is a row of the tally, whose FIRST_SEQ is the put_seq of that message.
     """
     rows = [row for row in compared if not row[AGREES]]
-    first: dict[str, Row] = {}
     # The copies of a publication have one put_seq.
-    for row in sorted(
-        rows, key=lambda row: (row[FIRST_SEQ], *(str(row[column]) for column in TALLY_KEY))
-    ):
-        first.setdefault(row[c.QMGR], row)
-    return [first[sender[c.QMGR]] for sender in _agreement_by(rows, [c.QMGR])]
+    rows.sort(key=lambda row: (row[FIRST_SEQ], *(str(row[column]) for column in TALLY_KEY)))
+    by_sender = group_by(rows, itemgetter(c.QMGR))
+    return [by_sender[sender[c.QMGR]][0] for sender in _agreement_by(rows, [c.QMGR])]
 
 
 def _disagreement(row: Row) -> Disagreement:
@@ -358,7 +356,7 @@ def _disagreement(row: Row) -> Disagreement:
         put_time=optional_timestamp(optional_datetime(at)),
         object_name=row[c.OBJECT_NAME],
         predicted=pick(row, ROUTE_FIELDS),
-        seen={name: row[f"seen_{name}"] for name in ROUTE_FIELDS},
+        seen=seen_route(row),
         cause="",
         why="",
     )

@@ -23,7 +23,7 @@ from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, without_keys
+from clwl_spark.rows import Row, without_empty, without_keys
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -359,9 +359,8 @@ class Gateways:
                 continue
             put_seqs[fault].append(row[FIRST_SEQ])
 
-        for fault, count in messages.items():
-            if count:
-                yield gateway_difference(*fault, count, min(put_seqs[fault]))
+        for fault, count in without_empty(messages).items():
+            yield gateway_difference(*fault, count, min(put_seqs[fault]))
 
     def _spread_lanes(self) -> set[str]:
         """Return the lanes whose handle moved more often than unseen restarts can explain.

@@ -122,6 +122,11 @@ class RecordFilter:
 ALL_RECORDS: Final = RecordFilter()
 
 
+def seen_route(row: Row) -> Row:
+    """Return what MQ recorded in a row of the tally, under the names of `ROUTE_FIELDS`."""
+    return {name: row[column] for name, column in SEEN.items()}
+
+
 def match_records(lake: TableSource, outcomes: DataFrame, selection: RecordFilter) -> DataFrame:
     """Join the routes that MQ recorded to the predicted ones, and mark whether they agree.
 
@@ -182,9 +187,8 @@ def count_without_message(lake: TableSource, pairs: DataFrame) -> dict[str, int]
     messages = lake.read_or_empty(MESSAGES.name)
     # Of the records without an outcome, keep those that match no message by either key.
     for name in (c.PUT_SEQ, c.MESSAGE_ID):
-        if name in messages.columns:
-            keys = messages.select(c.QMGR, name).dropna().distinct()
-            without = without.join(keys, [c.QMGR, name], "left_anti")
+        keys = messages.select(c.QMGR, name).dropna().distinct()
+        without = without.join(keys, [c.QMGR, name], "left_anti")
     later = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1).select(c.MESSAGE_ID).distinct()
     marked = without.join(later.withColumn("is_later", F.lit(True)), c.MESSAGE_ID, "left")
     return {

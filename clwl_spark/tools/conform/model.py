@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, field
 
 from clwl_spark.checks.splits import ShareVerdict
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.rows import Row, json_list
+from clwl_spark.rows import Row, json_list, sum_by
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,9 +157,7 @@ class Conformity:
         if self.may_hide_fault:
             return ShareVerdict.UNKNOWN.value
         # A share's "choices" is the number of balancing choices that MQ recorded for its put.
-        choices: Counter[str] = Counter()
-        for share in self.shares:
-            choices[share["verdict"]] += share["choices"]
+        choices: dict[str, int] = sum_by((each["verdict"], each["choices"]) for each in self.shares)
         otherwise = ShareVerdict.AGREES if self.compared else ShareVerdict.UNKNOWN
         return max(choices, key=choices.__getitem__, default=otherwise.value)
 

@@ -11,6 +11,7 @@ from rich.text import Text
 from clwl_spark.cli.screen.output_files import html_page
 from clwl_spark.cli.screen.terminal import Listing, printable
 from clwl_spark.cli.screen.wording import format_share
+from clwl_spark.rows import without_empty
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.conform.causes import (
     conformity_summary,
@@ -57,13 +58,6 @@ def conformity_page(conformity: Conformity) -> str:
 
 def conformity_html(conformity: Conformity, level: int = 2) -> str:
     """Return HTML that compares predicted and observed routes, with headings from `h{level}`."""
-    tables = (
-        ("By queue manager", _agreement_html(conformity.by_queue_manager)),
-        ("By object", _agreement_html(conformity.by_object)),
-        ("By channel", _html_table(conformity.by_channel)),
-        ("Not compared", _html_table(conformity.not_compared)),
-        ("Channel counts", _html_table(conformity.counts)),
-    )
     # Each difference is one article, whose first paragraph is its title.
     differences = ""
     for lines in map(difference_lines, conformity.differences[:_MAX_HTML_ROWS]):
@@ -84,15 +78,20 @@ def conformity_html(conformity: Conformity, level: int = 2) -> str:
         _disagreement_article(disagreement, level + 1)
         for disagreement in disagreements[:_MAX_HTML_ROWS]
     )
-    sections = (
-        ("Differences", differences + _more_note(conformity.differences)),
-        ("Shares", _html_table(_share_rows(conformity.shares))),
-        ("Single messages", single_messages),
-        ("First disagreements", articles + _more_note(disagreements)),
-        *tables,
-    )
+    sections = {
+        "Differences": differences + _more_note(conformity.differences),
+        "Shares": _html_table(_share_rows(conformity.shares)),
+        "Single messages": single_messages,
+        "First disagreements": articles + _more_note(disagreements),
+        "By queue manager": _agreement_html(conformity.by_queue_manager),
+        "By object": _agreement_html(conformity.by_object),
+        "By channel": _html_table(conformity.by_channel),
+        "Not compared": _html_table(conformity.not_compared),
+        "Channel counts": _html_table(conformity.counts),
+    }
     return "".join(
-        f"<h{level}>{_escaped(title)}</h{level}>{content}" for title, content in sections if content
+        f"<h{level}>{_escaped(title)}</h{level}>{content}"
+        for title, content in without_empty(sections).items()
     )
 
 
@@ -110,15 +109,14 @@ def _disagreement_article(disagreement: Disagreement, level: int) -> str:
     if disagreement.settle:
         parts.append(f'<p class="dim">To confirm: {_escaped(disagreement.settle)}</p>')
 
-    evidence = [
-        ("Candidates and rules", disagreement.candidates),
-        ("Channel statuses at the time", disagreement.statuses),
-        ("Status changes around that time", disagreement.status_events),
-    ]
+    evidence = {
+        "Candidates and rules": disagreement.candidates,
+        "Channel statuses at the time": disagreement.statuses,
+        "Status changes around that time": disagreement.status_events,
+    }
     parts += [
         f"<details><summary>{_escaped(heading)}</summary>{_html_table(rows)}</details>"
-        for heading, rows in evidence
-        if rows
+        for heading, rows in without_empty(evidence).items()
     ]
     return f"<article>{''.join(parts)}</article>"
 

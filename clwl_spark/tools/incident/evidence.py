@@ -22,6 +22,7 @@ from clwl_spark.routing.paths.put_plans import PutPlan, topic_string
 from clwl_spark.routing.planning.topic_strings import PATTERN, join_subscriptions
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.diff import KEY, TABLE
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows
@@ -429,7 +430,7 @@ def objects_on_paths(
     for compared in flows.changes:
         for flow in (compared.before, compared.after):
             hops += flow.hops
-            links += [crossing.link for crossing in flow.crossings]
+            links += flow.links
 
     routes = {(way.dest_qmgr, way.channel) for put in puts for way in put.ways}
     routes |= {*other_routes, *((link.dest, link.channel) for link in links)}
@@ -458,7 +459,7 @@ def candidate_routes(lake: Lake, shares: HostShares) -> set[tuple[str, str]]:
     """Return the (queue manager, channel) pairs that were candidates at any time in the shares."""
     names = (c.DEST_QMGR, c.CHANNEL)
     rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, shares.plan_ids, names=names)
-    return {(row[c.DEST_QMGR], row[c.CHANNEL]) for row in rows.to_pylist()}
+    return set(column_tuples(rows, *names))
 
 
 def shares_in_period(

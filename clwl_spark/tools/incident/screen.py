@@ -23,7 +23,7 @@ from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Via, reason_text
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, without_empty
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.diagnose.screen import cause_lines
 from clwl_spark.tools.incident.history import CHANGED_AT
@@ -205,7 +205,7 @@ def _changed_routes(
         "with other changes": len(changed) - sum(map(len, groups)),
         "with unchanged routes": len(puts) - len(changed),
     }
-    counts = [f"{counted(count, 'put')} {label}" for label, count in not_shown.items() if count]
+    counts = [f"{counted(count, 'put')} {why}" for why, count in without_empty(not_shown).items()]
     if counts:
         yield Text(f"\nUse --json to see {' and '.join(counts)}", "dim")
 

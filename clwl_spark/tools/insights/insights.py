@@ -34,7 +34,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_MRUC, Algorithm, Bind, DefBind, Pla
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.put_plans import PutPlan, replan_with_statuses
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, pick, without_empty
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import columns as c
@@ -229,12 +229,16 @@ def _decision(put: PutPlan, algorithm: Algorithm, attributes: SetAttributes) -> 
 
 def _unused_instances(put: PutPlan) -> list[tuple[str, str]]:
     used = {hop.dest_qmgr for hop in first_hops(put)}
-    return [
-        (put.plan[c.RESOLVED_OBJECT], candidate[c.DEST_QMGR])
+    return [(put.plan[c.RESOLVED_OBJECT], host) for host in _hosts_after(put) - used]
+
+
+def _hosts_after(put: PutPlan, *rules: int) -> set[str]:
+    """Return the hosts that these rules and the cluster membership rules do not eliminate."""
+    return {
+        candidate[c.DEST_QMGR]
         for candidate in put.candidates
-        if candidate[c.ELIMINATED_BY] not in _MEMBERSHIP_RULES
-        and candidate[c.DEST_QMGR] not in used
-    ]
+        if candidate[c.ELIMINATED_BY] not in (*_MEMBERSHIP_RULES, *rules)
+    }
 
 
 def _last_rule(put: PutPlan, algorithm: Algorithm) -> int:
@@ -261,26 +265,14 @@ def _false_availability(put: PutPlan) -> Row | None:
     and PUT(DISABLED) leave no standby, because they apply before channel status. DEFBIND(OPEN) ties
     each open to one host. A host that only a later rule eliminates is a real standby.
     """
-
-    def hosts_after(*rules: int) -> int:
-        """Count the hosts that these rules and the cluster membership rules do not eliminate."""
-        left = (
-            candidate
-            for candidate in put.candidates
-            if candidate[c.ELIMINATED_BY] not in (*_MEMBERSHIP_RULES, *rules)
-        )
-        return len({candidate[c.DEST_QMGR] for candidate in left})
-
-    if put.plan[c.KIND] != PlanKind.QUEUE:
-        return None
-    hosts = hosts_after()
-    if hosts <= 1:
+    hosts = len(_hosts_after(put))
+    if put.plan[c.KIND] != PlanKind.QUEUE or hosts <= 1:
         return None
     used = len({hop.dest_qmgr for hop in first_hops(put) if not hop.reason})
-    has_no_standby = used == 1 and hosts_after(*_RANK_RULES, PUT_ENABLED) == 1
+    has_no_standby = used == 1 and len(_hosts_after(put, *_RANK_RULES, PUT_ENABLED)) == 1
     if has_no_standby:
         why = "PUT(DISABLED) on the other hosts"
-        if hosts_after(*_RANK_RULES) < hosts:
+        if len(_hosts_after(put, *_RANK_RULES)) < hosts:
             why = "CLWLRANK: the other hosts get nothing, even if this one is down"
     elif used > 1 and put.plan[c.BIND_DEFAULT] == DefBind.OPEN:
         why = "DEFBIND(OPEN): each open stays bound to one host, even if it is down"
@@ -338,8 +330,7 @@ def _attribute_effects(decisions: _Decisions, attributes: SetAttributes) -> list
             "requests_decided": len(counts[name]),
             "messages_decided": round(sum(counts[name], 0.0), _DIGITS),
         }
-        for name, objects in attributes.objects.items()
-        if objects
+        for name, objects in without_empty(attributes.objects).items()
     ]
     return sorted(rows, key=lambda row: (row["messages_decided"], row["attribute"]))
 
