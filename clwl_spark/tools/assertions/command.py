@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.cli.base import flags
-from clwl_spark.cli.base.exit_codes import BAD_INPUT
 from clwl_spark.cli.base.options import REQUIRED, Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import LakeOrFiles, execute
 from clwl_spark.cli.base.stated_puts import put_volumes, stated_puts
@@ -145,6 +144,6 @@ def main(common: LakeOrFiles, options: AssertOptions) -> int:
         for broken in result.report.having(AssertionVerdict.ERROR) if common.quiet else ():
             assertion = broken.assertion
             note(f"{assertion.file}:{assertion.line}: {assertion.name}: {broken.said}")
-        return BAD_INPUT if result.broken else int(result.failed)
+        return result.report.exit_code
 
     return execute(common, options, run, show, progress="assert", exit_code=exit_code)

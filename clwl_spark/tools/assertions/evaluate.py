@@ -74,14 +74,13 @@ def separate_lines_text(fact: SeparateFact, one: Lines, other: Lines) -> str:
     """Describe the transmission queues of two puts that share nothing."""
     parts = []
     for put, lines in ((fact.request, one), (fact.other, other)):
-        xmitqs = sorted({line.xmitq for line in lines})
-        parts.append(f"{put.object_name} on {first_names(xmitqs) or 'none'}")
+        parts.append(f"{put.object_name} on {first_names(sorted(_xmitqs(lines))) or 'none'}")
     return f"they share no channel and no transmission queue ({', '.join(parts)})"
 
 
 def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
     """Describe the channels and XMITQs that two puts share on a queue manager, and the fix."""
-    xmitqs = {line.xmitq for line in one} & {line.xmitq for line in other}
+    xmitqs = _xmitqs(one) & _xmitqs(other)
     if not xmitqs:
         return ""
     channels = _line_channels(one) & _line_channels(other)
@@ -100,6 +99,15 @@ def _shared_on_qmgr_text(qmgr: str, one: Lines, other: Lines) -> str:
     return f"on {qmgr} they share {names}: {remedy}"
 
 
+def _xmitqs(lines: Lines) -> set[str]:
+    return {line.xmitq for line in lines}
+
+
+def _lasting_xmitqs(lines: Lines) -> set[str]:
+    """Return the transmission queues that their channels still use after the next start."""
+    return {line.xmitq for line in lines if line.is_lasting}
+
+
 def _line_channels(lines: Lines) -> set[tuple[str, str]]:
     return {(line.channel, line.dest_qmgr) for line in lines if line.channel is not None}
 
@@ -109,12 +117,8 @@ def _separate_xmitqs_advice(qmgr: str, one: Lines, other: Lines) -> str:
 
     `one` and `other` are the lines of each put that use a shared transmission queue on `qmgr`.
     """
-    # A line is lasting if its channel still uses that transmission queue after its next start.
-    lasting = {line.xmitq for line in one if line.is_lasting} & {
-        line.xmitq for line in other if line.is_lasting
-    }
     # The definitions already separate the puts, but a channel switches only when it restarts.
-    if not lasting:
+    if _lasting_xmitqs(one).isdisjoint(_lasting_xmitqs(other)):
         pending = {
             line.channel for line in chain(one, other) if line.channel and not line.is_lasting
         }

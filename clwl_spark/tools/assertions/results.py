@@ -10,6 +10,7 @@ from pathlib import PurePath
 from typing import Any, Final
 from xml.etree import ElementTree as ET
 
+from clwl_spark.cli.base.exit_codes import BAD_INPUT
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import json_list
@@ -108,6 +109,10 @@ class AssertionReport:
     def broken(self) -> bool:
         """Whether some assertion could not be evaluated."""
         return bool(self.having(AssertionVerdict.ERROR))
+
+    @property
+    def exit_code(self) -> int:
+        return BAD_INPUT if self.broken else int(self.failed)
 
     def applied_to(self, assessment: Assessment) -> Assessment:
         """Let an assertion that does not pass worsen the verdict on a change or a sweep."""

@@ -10,6 +10,7 @@ whether that concerns the row's own host.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from rich.text import Text
@@ -45,7 +46,7 @@ def _only_forwards(stretches: Stretches) -> bool:
 
     That host is a gateway, and makes the real choice. It gets a table, so this chooser needs none.
     """
-    first, *others = (row for stretch in stretches for row in stretch)
+    first, *others = chain.from_iterable(stretches)
     return not others and first.forwarded == first.messages and not first.delayed
 
 

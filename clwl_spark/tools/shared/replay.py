@@ -32,11 +32,12 @@ from clwl_spark.routing.plans.class_counts import added_names, with_names
 from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.routing.results.hop_counts import COUNTED
 from clwl_spark.routing.router import Snapshots
+from clwl_spark.rows import pick
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, QUEUES, SNAPSHOTS
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGES, QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, COPIES, ENDING_ID, HAPPENS, HOP, IS_EXPECTED
 from clwl_spark.tools.shared import route_counts
@@ -132,10 +133,9 @@ def _real_periods(lake: Lake, replayed: Paths) -> list[Period]:
     def open_paths(snapshot_id: str) -> tuple[Paths, Paths]:
         return Paths(open_network(lake, snapshot_id), replayed.rule_set), replayed
 
-    heads = snapshot_catalog(lake).valid if lake.exists(SNAPSHOTS.name) else ()
     periods = [
         Period(head.valid_from or 0, partial(open_paths, head.snapshot_id))
-        for head in heads
+        for head in snapshot_catalog(lake, or_empty=True).valid
         if head.changed_tables is None
     ]
     return periods or [Period(0, None)]
@@ -152,7 +152,7 @@ def _as_routes(hops: pa.Table, snapshot: Snapshot) -> pa.Table:
     )
     is_topic = pc.equal(hops[c.OBJECT_TYPE], ObjectType.TOPIC.value)
     routes = as_tuples(hops.select([AT_QMGR, c.DEST_QMGR, c.CHANNEL]))
-    columns = {column: hops[column] for column in COUNTED} | {
+    columns = pick(hops, COUNTED) | {
         c.QMGR: hops[AT_QMGR],
         # A publication's topic object is not a destination.
         c.DEST_OBJECT: pc.if_else(is_topic, None, hops[c.DEST_OBJECT]),
@@ -170,7 +170,7 @@ def _dispositions(hops: pa.Table, snapshots: Snapshots) -> DispositionCounts:
     and IS_EXPECTED marks a number that is only an estimate.
     """
     sums = hops.group_by(ENDING_ID).aggregate([(COUNT, "sum")])
-    counts = {row[ENDING_ID]: row[f"{COUNT}_sum"] for row in sums.to_pylist()}
+    counts = dict(as_tuples(sums.select([ENDING_ID, f"{COUNT}_sum"])))
     rows = [row for row in snapshots.endings.values() if row[ENDING_ID] in counts]
     snapshot_id = snapshots.refs[0].snapshot_id
     endings = [

@@ -4,7 +4,7 @@ A put that a channel makes counts like an application's, unless it only delivers
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from math import isfinite
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -83,12 +83,16 @@ def without_deliveries(routes: pa.Table) -> pa.Table:
     hops are always kept.
     """
     is_delivery = pc.field(c.IS_LOCAL) & (pc.field(c.REASON) == 0)
-    puts_with_other_results = set(request_keys(routes.filter(~is_delivery)))
-    is_kept = pa.array([key in puts_with_other_results for key in request_keys(routes)], pa.bool_())
-    return routes.filter(pc.or_(routes[IS_FIRST], is_kept))
+    puts_with_other_results = set(_request_keys(routes.filter(~is_delivery)))
+    return routes.filter(pc.or_(routes[IS_FIRST], is_route_of(routes, puts_with_other_results)))
 
 
-def request_keys(routes: pa.Table) -> Iterable[tuple[str, ...]]:
+def is_route_of(routes: pa.Table, puts: Container[tuple[str, ...]]) -> pa.Array:
+    """Return for each row whether its columns `PUT` and `via` are among some puts."""
+    return pa.array([key in puts for key in _request_keys(routes)], pa.bool_())
+
+
+def _request_keys(routes: pa.Table) -> Iterable[tuple[str, ...]]:
     """Return the put of each row: its queue manager, object type, two object names and `via`."""
     return as_tuples(routes.select([*PUT, c.VIA]))
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.cli.base import flags
-from clwl_spark.cli.base.exit_codes import BAD_INPUT
 from clwl_spark.cli.base.options import TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import LakeOrFiles, execute
 from clwl_spark.cli.base.stated_puts import put_volumes
@@ -213,9 +212,7 @@ def _assertion_check(
 
 def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
     """Return the exit code of `clwl assert`, or 0 without assertions."""
-    if result.assertions is None:
-        return 0
-    return BAD_INPUT if result.assertions.broken else int(result.assertions.failed)
+    return result.assertions.exit_code if result.assertions else 0
 
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
@@ -268,7 +265,7 @@ def chart_loads(context: Context, options: WhatIfOptions) -> GridChart:
     from clwl_spark.tools.what_if.load_grid import compute_grid
 
     paths, traffic, kinds, limits = _sweep_inputs(context, options)
-    grid = compute_grid(paths, traffic, kinds, limits, options.traffic_times) if traffic else None
+    grid = compute_grid(paths, traffic, kinds, limits, options.traffic_times)
     return GridChart(grid, context.zone)
 
 

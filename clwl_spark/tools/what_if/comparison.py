@@ -24,7 +24,7 @@ from clwl_spark.routing.paths.compare import FlowChange
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.readers import readers_at, unread_share
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.replay import replay_sides
 from clwl_spark.tools.shared.route_counts import (
@@ -135,7 +135,7 @@ def on_sides(routes: pa.Table, *sides: str) -> pa.Table:
     `sides` names the columns that get the counts. Any other one gets 0.
     """
     counts = {side: pc.multiply(routes[MESSAGES], int(side in sides)) for side in _SIDES}
-    return pa.table({column: routes[column] for column in ROUTES.names} | counts)
+    return pa.table(pick(routes, ROUTES.names) | counts)
 
 
 def summarize_moves(
@@ -214,7 +214,7 @@ def _side_totals(ends: pa.Table) -> tuple[float, float]:
 def _sum_by(ends: pa.Table, keys: Sequence[str], counts: Sequence[str] = _SIDES) -> pa.Table:
     sums = ends.group_by(list(keys)).aggregate([(column, "sum") for column in counts])
     rounded = {column: pc.round(sums[f"{column}_sum"], _DIGITS) for column in counts}
-    return pa.table({column: sums[column] for column in keys} | rounded)
+    return pa.table(pick(sums, keys) | rounded)
 
 
 def _largest_changes(ends: pa.Table, keys: Sequence[str]) -> list[Row]:

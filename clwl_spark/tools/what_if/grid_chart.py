@@ -80,8 +80,7 @@ def report_grid(context: Context, paths: Paths | None = None, *, is_asked_for: b
     if not (paths and paths.network.snapshot_id == snapshot_id and paths.rule_set == rule_set):
         paths = Paths(open_network(context.lake, snapshot_id), rule_set)
     traffic = hourly_puts(context.lake, paths, (), context.settings.null_open_id)
-    grid = compute_grid(paths, traffic, [OutageKind.QMGR], limits) if traffic else None
-    return GridChart(grid, context.zone)
+    return GridChart(compute_grid(paths, traffic, [OutageKind.QMGR], limits), context.zone)
 
 
 def draw_grid(grid: LoadGrid, zone: tzinfo) -> Element:
@@ -274,11 +273,12 @@ class _Drawing:
         peak = "down" if is_down else _peak_text(cell)
         margin = "" if is_down or is_quiet else _margin_text(cell)
         middle = self._middle(column)
-        lines = [
-            text_at(middle, self.top + (13 if margin else 19), peak if is_quiet else bold(peak))
-        ]
+        figure = peak if is_quiet else bold(peak)
         if margin:
-            lines.append(text_at(middle, self.top + 25, margin, font_size=10))
+            below = text_at(middle, self.top + 25, margin, font_size=10)
+            lines = [text_at(middle, self.top + 13, figure), below]
+        else:
+            lines = [text_at(middle, self.top + 19, figure)]
         return element(
             "g",
             element("title", hint),

@@ -114,7 +114,7 @@ class LoadGrid:
     usual: Mapping[Gauge, Peak]
     peaks: Mapping[Outage, Mapping[Gauge, Peak]]
     limits: Mapping[Gauge, Sequence[LoadLimit]]
-    risks: Mapping[tuple[Outage | None, Gauge], Risk]
+    risks: Mapping[Outage | None, Mapping[Gauge, Risk]]
     idle_limits: Sequence[str] = ()
     expired: Expired | None = None
 
@@ -123,7 +123,7 @@ class LoadGrid:
         peak = self.peaks[failure].get(gauge, usual) if failure else usual
         limit = _limit_during(self.limits.get(gauge, ()), failure, self.factor)
         is_changed = failure and gauge in self.peaks[failure]
-        risk = self.risks.get((failure if is_changed else None, gauge))
+        risk = self.risks[failure if is_changed else None].get(gauge)
         is_open = risk and limit is not None and round(peak.messages) <= limit < risk.messages
         return Cell(gauge, peak, usual.messages, limit, risk if is_open else None)
 
@@ -134,18 +134,21 @@ class LoadGrid:
     @cached_property
     def _cells(self) -> dict[Outage | None, list[Cell]]:
         usual = {gauge: self.cell(None, gauge) for gauge in self.usual}
-        by_failure: dict[Outage | None, list[Cell]] = {None: list(usual.values())}
+        by_failure: dict[Outage | None, list[Cell]] = {
+            None: sorted(usual.values(), key=_worst_first)
+        }
         for failure, peaks in self.peaks.items():
-            by_failure[failure] = [self.cell(failure, gauge) for gauge in peaks]
+            cells = [self.cell(failure, gauge) for gauge in peaks]
             # A limit for failures can be lower than a peak that this one leaves as it is.
             unchanged = (self.cell(failure, gauge) for gauge in self.limits if gauge not in peaks)
-            by_failure[failure] += [
+            cells += [
                 cell
                 for cell in unchanged
                 if (cell.is_overloaded and not usual[cell.gauge].is_overloaded)
                 or (cell.risk and not usual[cell.gauge].risk)
             ]
-        return {failure: sorted(cells, key=_worst_first) for failure, cells in by_failure.items()}
+            by_failure[failure] = sorted(cells, key=_worst_first)
+        return by_failure
 
     def rising(self, failure: Outage) -> list[Cell]:
         """Return the cells whose peak a failure raises, the worst first."""
@@ -229,12 +232,14 @@ def _worst_first(cell: Cell) -> tuple[object, ...]:
 
 def compute_grid(
     paths: Paths,
-    traffic: HourlyPuts,
+    traffic: HourlyPuts | None,
     kinds: Iterable[OutageKind],
     limits: Sequence[LoadLimit] = (),
     factor: float = 1.0,
-) -> LoadGrid:
+) -> LoadGrid | None:
     """Find each host's busiest hour during the failure of each component of some kinds."""
+    if traffic is None:
+        return None
     failures = list_components(paths.network).outages(kinds)
     gauges = _Gauges(limits)
     if not limits:
@@ -243,14 +248,12 @@ def compute_grid(
     _, healthy = next(scenarios)
     usual = gauges.peaks(healthy, healthy.messages)
     usual_risks = gauges.risks(healthy, usual)
-    risks: dict[tuple[Outage | None, Gauge], Risk] = {
-        (None, gauge): risk for gauge, risk in usual_risks.items()
-    }
+    risks: dict[Outage | None, Mapping[Gauge, Risk]] = {None: usual_risks}
     peaks = {}
     for (failure,), loads in scenarios:
         altered = gauges.peaks(loads, loads.altered)
         found = gauges.risks(loads, altered)
-        risks |= {(failure, gauge): risk for gauge, risk in found.items()}
+        risks[failure] = found
         peaks[failure] = {
             gauge: peak
             for gauge, peak in altered.items()

@@ -33,7 +33,7 @@ from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.expected_shares import routable_messages
-from clwl_spark.tools.shared.route_counts import PUT, expected_routes, later_requests, request_keys
+from clwl_spark.tools.shared.route_counts import PUT, expected_routes, is_route_of, later_requests
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE, Moves, on_sides, summarize_moves
 
 MAX_POSSIBLE_PUTS: Final = 100_000
@@ -184,7 +184,7 @@ def compare_plans(
     later_routes = expected_routes(workload.paths, later_before, is_first=False)
     old_routes = pa.concat_tables([first_routes, later_routes])
     touched_keys = set(map(attrgetter(*PUT, c.VIA), touched))
-    is_touched = pa.array([key in touched_keys for key in request_keys(old_routes)], pa.bool_())
+    is_touched = is_route_of(old_routes, touched_keys)
     touched_routes = [
         on_sides(old_routes.filter(is_touched), BEFORE),
         _routes_after(effect, first_hops, touched, is_first=True),

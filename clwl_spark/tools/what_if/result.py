@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Any, Final
 
 from clwl_spark.errors import UsageError
@@ -13,7 +14,7 @@ from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, json_list, optional_json
+from clwl_spark.rows import Row, group_by, json_list, optional_json
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, UnknownQueueManagerError
@@ -39,15 +40,14 @@ def advise_added_hosts(
     Only the first few new instances of existing queues are examined, each for the queue's busiest
     sender in `by_object`, which is `Moves.by_object`.
     """
-    put_to = {row[c.OBJECT_NAME] for row in by_object}
-    before = _cluster_queue_instances(sides.original, put_to)
-    after = _cluster_queue_instances(sides.changed, put_to)
+    by_name = group_by(by_object, itemgetter(c.OBJECT_NAME))
+    before = _cluster_queue_instances(sides.original, set(by_name))
+    after = _cluster_queue_instances(sides.changed, set(by_name))
     hosted = {queue for queue, _ in before}
     hosts = sorted((queue, host) for queue, host in after - before if queue in hosted)
     new_hosts = []
     for queue, host in hosts[:MAX_NEW_HOSTS]:
-        rows = [row for row in by_object if row[c.OBJECT_NAME] == queue]
-        busiest = max(rows, key=lambda row: (row[BEFORE] or 0, row[c.QMGR]))
+        busiest = max(by_name[queue], key=lambda row: (row[BEFORE] or 0, row[c.QMGR]))
         put = Put(busiest[c.QMGR], queue, busiest[c.OBJECT_QMGR] or "")
         try:
             new_hosts.append(advise_new_host(lake, put, host, snapshot_id, rules, tries=False))

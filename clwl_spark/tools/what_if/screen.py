@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.cli.screen.terminal import Listing
+from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.mq.commands import script
@@ -493,7 +493,7 @@ def _host_peaks(grid: LoadGrid, limit: int) -> Iterator[RenderableType]:
     numbers = ("no failure", "worst", *(("limit", "headroom") if grid.limits else ()))
     rows = []
     for cell, cause in ranked[:limit]:
-        limits = ["" if count is None else f"{count:,}" for count in (cell.limit, cell.headroom)]
+        limits = row_of(cell.limit, cell.headroom)
         figures = [format_amount(cell.usual), format_amount(cell.peak.messages), *limits]
         rows.append((str(cell.gauge), *figures[: len(numbers)], cause))
     if rows:

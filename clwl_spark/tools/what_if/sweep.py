@@ -95,10 +95,10 @@ class OutageCost:
         return -self.messages_waiting, -self.messages_not_put, -self.messages_moved, self.case
 
     def round_figures(self) -> None:
-        for name, value in asdict(self).items():
-            if isinstance(value, float):
-                # Adding 0.0 turns a rounded -0.0 into 0.0.
-                setattr(self, name, round(value, _DIGITS) + 0.0)
+        # Adding 0.0 turns a rounded -0.0 into 0.0.
+        self.messages_moved = round(self.messages_moved, _DIGITS) + 0.0
+        self.messages_waiting = round(self.messages_waiting, _DIGITS) + 0.0
+        self.messages_not_put = round(self.messages_not_put, _DIGITS) + 0.0
 
     def to_json(self) -> dict[str, Any]:
         """Return an outage's figures for `cases` in `clwl what-if --sweep --json`."""
@@ -514,7 +514,6 @@ class SweepResult:
     def to_json(self) -> Row:
         """Return the document of `clwl what-if --sweep --json`."""
         waiting, stranded = self.waiting_already
-        expired = self.grid and self.grid.expired
         return {
             **self.assessment.to_json(),
             "snapshot_id": self.snapshot_id,
@@ -525,12 +524,20 @@ class SweepResult:
             "failing_already": self.failing_already,
             "assertions": optional_json(self.assertions),
             "old_problems": self.old_problems.to_json(),
-            "traffic_times": self.grid.factor if self.grid else 1.0,
-            "loads": json_list(self.grid.cells(None)) if self.grid else [],
-            "estimates": self.grid.estimate_notes if self.grid else [],
-            "expired_before": expired.before.isoformat() if expired else None,
+            **_grid_json(self.grid),
             "cases": json_list(self.cases),
         }
+
+
+def _grid_json(grid: LoadGrid | None) -> Row:
+    if grid is None:
+        return {"traffic_times": 1.0, "loads": [], "estimates": [], "expired_before": None}
+    return {
+        "traffic_times": grid.factor,
+        "loads": json_list(grid.cells(None)),
+        "estimates": grid.estimate_notes,
+        "expired_before": grid.expired.before.isoformat() if grid.expired else None,
+    }
 
 
 def run_sweep(
@@ -561,7 +568,7 @@ def run_sweep(
         progress("flows", start, len(puts))
         sweep.add(puts[start : start + _PUTS_AT_ONCE])
     progress("flows", len(puts), len(puts))
-    grid = compute_grid(paths, traffic, kinds, limits, factor) if traffic else None
+    grid = compute_grid(paths, traffic, kinds, limits, factor)
     return sweep.result(grid, has_limits=bool(limits))
 
 

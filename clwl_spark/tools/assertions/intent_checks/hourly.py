@@ -172,6 +172,7 @@ class HourlyCheck:
     ) -> None:
         self._lake = lake
         self._facts = facts
+        self._share_queues = [fact.request.object_name for fact in facts if fact.kind == "share"]
         self._standbys = standbys
         self._paths_of: Callable[[str], Paths] = cache(
             lambda snapshot_id: Paths(open_network(lake, snapshot_id), rule_set)
@@ -256,18 +257,20 @@ class HourlyCheck:
             for hour, groups in self._groups[standby.queue].items():
                 # A handle that was bound during a rightful takeover stays with the standby. The
                 # flow of its put no longer leads there, so it bypasses no host.
-                wrong = [
-                    (group, hosts)
-                    for group in groups
-                    if group.reaches(standby)
-                    and (hosts := self._bypassed(group.snapshot_id, group.put, standby))
-                ]
+                wrong = []
+                bypassed: set[str] = set()
+                for group in groups:
+                    if group.reaches(standby) and (
+                        hosts := self._bypassed(group.snapshot_id, group.put, standby)
+                    ):
+                        wrong.append(group)
+                        bypassed.update(hosts)
                 if not wrong:
                     continue
-                messages = sum(group.messages for group, _ in wrong)
-                usable = first_names(sorted({host for _, hosts in wrong for host in hosts}))
-                total = sum(group.messages for group in groups)
-                is_local = all(group.put.qmgr == standby.host for group, _ in wrong)
+                messages = _total(wrong)
+                usable = first_names(sorted(bypassed))
+                total = _total(groups)
+                is_local = all(group.put.qmgr == standby.host for group in wrong)
                 yield BadHour(
                     hour,
                     f"{standby.queue} on {standby.host}",
@@ -314,8 +317,7 @@ class HourlyCheck:
 
     @cached_property
     def _instances(self) -> dict[datetime, Instances]:
-        queues = [fact.request.object_name for fact in self._facts if fact.kind == "share"]
-        return instances_by_hour(self._lake, self._hours, _matches_any(c.QUEUE, queues))
+        return instances_by_hour(self._lake, self._hours, _matches_any(c.QUEUE, self._share_queues))
 
     def _skews(
         self, fact: ShareFact, by_hour: Mapping[datetime, Sequence[Target]], required: Requirement
@@ -349,7 +351,7 @@ class HourlyCheck:
         def holds(messages: float) -> bool:
             return is_met(Measurement(messages / total, ""), required)
 
-        total = sum(group.messages for group in groups)
+        total = _total(groups)
         reached = sum(group.messages for group in groups if group.reaches(target))
         measured = Measurement(reached / total, "")
         violation = violation_size(measured, required)
@@ -396,7 +398,7 @@ class HourlyCheck:
         """Return whether an hour's messages miss their expected shares by more than rounding."""
         groups = [group for group, _ in shares]
         deviation = sum(group.messages * (group.reaches(target) - share) for group, share in shares)
-        messages = sum(group.messages for group in groups)
+        messages = _total(groups)
         opens = sum(group.messages for group in groups if not group.path.is_bound)
         is_rounded_whole = opens < messages <= opens * _FEW_MESSAGES
         size = messages / opens if is_rounded_whole else 1.0
@@ -458,7 +460,7 @@ class HourlyCheck:
     @cached_property
     def _groups(self) -> dict[str, dict[datetime, list[_Group]]]:
         patterns = [fact.queue for fact in self._facts if isinstance(fact, StandbyFact)]
-        patterns += [fact.request.object_name for fact in self._facts if fact.kind == "share"]
+        patterns += self._share_queues
         is_named = _matches_any("object_name", patterns) | _matches_any("dest_object", patterns)
         hour = F.expr(round_down_sql("first_put", HOUR, lake_zone(self._lake))).alias("hour")
 
@@ -542,6 +544,10 @@ class HourlyCheck:
         with sized_for_counts(lake), open_views(read_counts(lake, HOUR), queries) as opened:
             frames = select(*map(opened.query, queries))
             return [to_arrow(frame).to_pylist() for frame in frames]
+
+
+def _total(groups: Iterable[_Group]) -> float:
+    return sum(group.messages for group in groups)
 
 
 def _group_of(end: Row, path: _Path) -> _Group:

@@ -107,7 +107,7 @@ class Handles:
         if opens is None:
             return np.full(len(self.hours), float(not self._chooses_each_time(hop)))
         # The rotation repeats after `length` choices.
-        steps = {route.key: route.step for route in _routes(hop)}.values()
+        steps = {route.key: route.step for route in routes_of(hop)}.values()
         length = sum(lcm(*steps) // step for step in steps)
         # Where the turn of an open is not known, its host is a matter of chance. That is also so of
         # a long-lived handle, which may have been opened before the period.
@@ -184,7 +184,7 @@ class Handles:
         """Return the rotation and bind option of each put that binds, or takes turns with one."""
         rotations: dict[object, dict[tuple[str, ...], str]] = defaultdict(dict)
         for put, flow_hop in self.paths.flow_hops_at(self.puts).items():
-            routes = _routes(flow_hop.hop)
+            routes = routes_of(flow_hop.hop)
             if routes and (put.object_type, put.via) == (ObjectType.QUEUE, Via.LOCAL):
                 rotations[put.qmgr, routes][_target(put)] = effective_bind(flow_hop.hop)
         return {
@@ -277,5 +277,5 @@ def _target(put: Put) -> tuple[str, ...]:
     return put.qmgr, put.object_name, put.object_qmgr, put.bind
 
 
-def _routes(hop: Hop) -> tuple[Route, ...]:
+def routes_of(hop: Hop) -> tuple[Route, ...]:
     return tuple(as_routes(branch.route for branch in hop.branches if branch.route))

@@ -17,9 +17,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.shares import ChannelKey, Route
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC
 from clwl_spark.routing.paths.model import Hop, Put
-from clwl_spark.tables import columns as c
-from clwl_spark.tools.shared.expected_shares import as_routes
-from clwl_spark.tools.shared.loads.handles import ByHour
+from clwl_spark.tools.shared.loads.handles import ByHour, routes_of
 from clwl_spark.tools.shared.mix import RequestStream, Simulation
 
 _CHOICES_IN_PEAK_HOUR: Final = 2_000
@@ -40,10 +38,10 @@ class Rotation(NamedTuple):
 
 def routes_in_rotation(hop: Hop) -> tuple[Route, ...]:
     """Return the routes among which a put takes its turn; none if it needs no single choice."""
-    rows = [branch.route for branch in hop.branches if branch.route]
-    if hop.plan["choices"] != 1 or all(row[c.IS_LOCAL] for row in rows):
+    routes = routes_of(hop)
+    if hop.plan["choices"] != 1 or all(route.is_local for route in routes):
         return ()
-    return tuple(as_routes(rows))
+    return routes
 
 
 def rotations_of(puts: Iterable[tuple[Put, tuple[Route, ...]]]) -> list[Rotation]:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
+from itertools import chain
 from math import sqrt
 from operator import attrgetter
 from typing import Final, NamedTuple, cast
@@ -506,8 +507,8 @@ class _Flows:
 
     def _edges_of_own(self, put: Put, onward: Edges) -> Edges:
         """Pass an application's puts to their place, and count those that stay as intake."""
-        targets = [target for _, target, _ in self.places[put].moves]
-        stays = [isinstance(target, QueueOn) and target.host == put.qmgr for target in targets]
+        moves = self.places[put].moves
+        stays = [isinstance(target, QueueOn) and target.host == put.qmgr for _, target, _ in moves]
         shares = np.array([np.ones(len(self._hours)), onward.shares[stays].sum(axis=0)])
         nodes = np.array([self.nodes.number(put), self.nodes.number(Intake(put.qmgr))])
         return Edges(np.full(2, self.nodes.number(_OwnPuts(put))), nodes, shares)
@@ -658,7 +659,7 @@ class _Bindings:
         for key, target, _ in place.moves if put in flows.puts else ():
             if isinstance(target, QueueOn) and target.host == put.qmgr:
                 routes[key][Intake(put.qmgr)] = 1.0  # As in `_edges_of_own`.
-        loads = list(dict.fromkeys(load for reach in routes.values() for load in reach))
+        loads = list(dict.fromkeys(chain.from_iterable(routes.values())))
         parts = np.array([[routes[key][load] for key in place.shares] for load in loads])
         parts = parts.reshape(len(loads), len(place.shares))
         targets = np.array([flows.nodes.number(load) for load in loads], np.int64)

@@ -127,7 +127,7 @@ def apply_changes(
         InputError: MQ would reject a command.
     """
     sides, run = run_changes(Snapshot.of(lake, snapshot_id), changes, scripts or {})
-    ran = {statement.cause for statement in run.statements}
+    ran = run.causes
     for concern in run.concerns:
         # A concern is an error only if none of the commands that it is about ran.
         if concern.verdict != Verdict.OK and ran.isdisjoint(concern.causes):

@@ -653,6 +653,11 @@ class ScriptRun:
     statements: Sequence[ScriptStatement]
     concerns: Sequence[Finding]
 
+    @property
+    def causes(self) -> set[Cause]:
+        """The commands that ran, as a finding cites them."""
+        return {statement.cause for statement in self.statements}
+
 
 def read_scripts(
     network: Network, texts: Mapping[str, str], observer: str | None

@@ -110,7 +110,7 @@ class TimedChange:
 
 def _require_accepted(stage: Stage, run: ScriptRun) -> None:
     # A cause identifies a command. A concern about a command that did run is not a misfit.
-    accepted = {statement.cause for statement in run.statements}
+    accepted = run.causes
     for concern in run.concerns:
         is_skipped = concern.kind == Kind.REJECTED or concern.verdict != Verdict.OK
         if is_skipped and accepted.isdisjoint(concern.causes):
