@@ -25,6 +25,7 @@ from clwl_spark.mq.vocabulary import SYSTEM_CLUSTER_TRANSMIT, ChannelType
 from clwl_spark.routing.planning.facts import sender_attributes, transmission_queues
 from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.history_resets import consecutive_pairs
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
     VIEWER,
@@ -235,10 +236,9 @@ def _backlogs(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[_ChannelKe
 def _clchnames_before(lake: TableSource, snapshot_id: str, qmgr: str) -> dict[str, str]:
     """Return each xmitq's CLCHNAME in the previous valid snapshot; empty for the first snapshot."""
     names = [ref.snapshot_id for ref in snapshot_catalog(lake).refs]
-    at = names.index(snapshot_id) if snapshot_id in names else 0
-    if at == 0:
+    earlier = dict(consecutive_pairs(names)).get(snapshot_id)
+    if earlier is None:
         return {}
-    earlier = names[at - 1]
     topology = read_topology(lake, [earlier])
     return dict(_read_xmitq_config(_observer_frame(lake, qmgr, earlier), topology).definitions)
 
@@ -423,8 +423,7 @@ def _cluster_senders(qmgr: str, view_key: DataFrame, topology: TopologyFrames) -
     """List a queue manager's CLUSSDRs: one for each other member's CLUSRCVR that it sees."""
     visible = channels_in_view(describe_viewers(view_key, topology), topology)
     remote = visible.where(in_clusters(c.CLUSTER) & (F.col(c.QMGR) != qmgr))
-    rows = remote.select(c.CHANNEL, c.QMGR).collect()
-    return sorted({(row[c.CHANNEL], row[c.QMGR]) for row in rows})
+    return sorted(set(remote.select(c.CHANNEL, c.QMGR).collect()))
 
 
 def _describe_match(clchname: str) -> str:

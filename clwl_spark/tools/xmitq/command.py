@@ -169,10 +169,8 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
         _switch_request(options, snapshot_id, pending, context.zone),
         context.routed_rule_set(),
     )
-    steps = [*([pending.text] if pending.text else []), *describe_switch(summary)]
-    return SwitchResult(
-        summary, [*steps, *shared_xmitq_warnings([(pending.channel, pending.beside)])]
-    )
+    warnings = shared_xmitq_warnings([(pending.channel, pending.beside)])
+    return SwitchResult(summary, [str(pending.text), *describe_switch(summary), *warnings])
 
 
 def _switch_request(

@@ -147,20 +147,17 @@ def _switch(messages: pa.Table, request: SwitchRequest, switch_id: str) -> tuple
     if request.stopped_at is not None:
         reached_at = reallocation_times(arrived, request.stopped_at, request.rebalanced_per_second)
         taken_at = np.where(messages[_IS_REALLOCATED].to_numpy(), reached_at, NEVER)
+    placed = _place(arrived, taken_at, request)
+    rows = _placement_rows(messages, placed, request, switch_id)
+    schema = SWITCHED_MESSAGES.arrow(SWITCHED_MESSAGES.names)
+    return rows.select(schema.names).cast(schema), _switch_metrics(placed, request.pace.start)
+
+
+def _place(arrived: Longs, taken_at: Longs, request: SwitchRequest) -> _Placements:
     stops = [stop for stop, _ in request.interruptions]
     starts = [NEVER if start is None else start for _, start in request.interruptions]
     stopped = Interruptions(np.array(stops, dtype=np.int64), np.array(starts, dtype=np.int64))
-    placed = _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
-    rows = _placement_rows(messages, placed, request.association)
-    constants = {
-        SWITCH_ID: switch_id,
-        c.QMGR: request.qmgr,
-        c.CHANNEL: request.association.channel,
-    }
-    for name, value in constants.items():
-        rows = rows.append_column(name, pa.repeat(value, rows.num_rows))
-    schema = SWITCHED_MESSAGES.arrow(SWITCHED_MESSAGES.names)
-    return rows.select(schema.names).cast(schema), _switch_metrics(placed, request.pace.start)
+    return _Placements(arrived, *switch_in_steps(arrived, taken_at, request.pace, stopped))
 
 
 def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
@@ -183,8 +180,9 @@ def _switch_metrics(placement: _Placements, start: int) -> dict[str, Any]:
 
 
 def _placement_rows(
-    messages: pa.Table, placement: _Placements, association: Association
+    messages: pa.Table, placement: _Placements, request: SwitchRequest, switch_id: str
 ) -> pa.Table:
+    association = request.association
     names = pa.array([_PLACEMENT_NAMES[code] for code in sorted(_PLACEMENT_NAMES)])
     queues = pa.array([association.current, association.next], pa.string())
     # This is an index into `queues`. A reallocated message has its own queue in TO_XMITQ instead.
@@ -194,6 +192,9 @@ def _placement_rows(
     is_rebalanced = pa.array(placement.how == REBALANCED)
     return pa.table(
         {
+            SWITCH_ID: pa.repeat(switch_id, messages.num_rows),
+            c.QMGR: pa.repeat(request.qmgr, messages.num_rows),
+            c.CHANNEL: pa.repeat(association.channel, messages.num_rows),
             POSITION: np.arange(len(placement.arrived), dtype=np.int64),
             c.PUT_SEQ: messages[c.PUT_SEQ],
             c.MESSAGE_ID: messages[c.MESSAGE_ID],
@@ -206,22 +207,9 @@ def _placement_rows(
 
 
 def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
-    """Return the figures of a switch that has no messages to move.
-
-    All counts are 0. Step 2 begins as soon as the channel runs, which an interruption can delay.
-    """
-    step_2_at = request.pace.start
-    for stop, start in request.interruptions:
-        if stop <= step_2_at:
-            step_2_at = NEVER if start is None else max(step_2_at, start)
-    counts = dict.fromkeys((WAITING, *COUNTS, "rolled_back", "arrived_in_step_1"), 0)
-    depths = {
-        "depth_at_start": 0,
-        "deepest": 0,
-        "deepest_at": step_2_at,
-        "last_arrival_in_step_1": step_2_at,
-    }
-    return {**counts, **depths, "step_2_at": None if step_2_at == NEVER else step_2_at}
+    """Return counts of 0, and the start of step 2, which an interruption can delay."""
+    no_times = np.zeros(0, dtype=np.int64)
+    return _switch_metrics(_place(no_times, no_times, request), request.pace.start)
 
 
 SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
