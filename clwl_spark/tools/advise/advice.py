@@ -75,7 +75,7 @@ class Advice:
     shares: Sequence[Row]
     others: Sequence[Row]
     objects: int
-    flow: Flow | None = None
+    flow: Flow
     warnings: Sequence[str] = ()
     replayed: int = 0
 
@@ -103,7 +103,8 @@ class Advice:
             "commands": self.commands,
             "warnings": list(self.warnings),
             "replayed": self.replayed,
-            **(assess(self.flow).to_json() | self.flow.to_json() if self.flow else {}),
+            **assess(self.flow).to_json(),
+            **self.flow.to_json(),
         }
 
 

@@ -111,8 +111,6 @@ def _run_suggesting_explain(context: Context, options: AdviseOptions) -> Advice 
     try:
         return run(context, options)
     except NotAdvisableError as error:
-        if options.want is None:
-            raise
         snapshot = context.snapshot(options.snapshot, options.at)
         put = ("--from", options.qmgr, "--object", options.object_name, "--snapshot", snapshot)
         raise NotAdvisableError(f"{error}; see: {context.command_line('explain', *put)}") from error

@@ -113,18 +113,21 @@ class CurrentPath:
     others: frozenset[str]
     asked_qmgr: str = ""
 
+    def definitions_on(self, qmgrs: Collection[str], rows: Iterable[Row]) -> list[Row]:
+        """Select the definitions that some queue managers have for the names on the path."""
+        return [row for row in rows if row[c.QMGR] in qmgrs and row[c.QUEUE] in self.names]
+
 
 def classify_design(path: CurrentPath, rows: Sequence[Row]) -> Design:
     """Classify how a put reaches a queue's hosts: cluster queue, alias, named host or unshared."""
     if path.asked_qmgr in path.hosts or _remotes_naming_a_host(path, rows):
         return Design.ONE_HOST_NAMED
-    on_hosts = _host_definitions(path, rows)
-    if not _is_shared(on_hosts):
+    on_hosts = path.definitions_on(path.hosts, rows)
+    if not _clusters_of(on_hosts):
         return Design.NOT_SHARED
     if any(row[c.QTYPE] != QueueType.QLOCAL and row[c.CLUSTER] for row in on_hosts):
         return Design.ALIAS_ON_EACH_HOST
-    on_the_way = (row for row in rows if row[c.QMGR] in path.others and row[c.QUEUE] in path.names)
-    if any(row[c.QTYPE] != QueueType.QLOCAL for row in on_the_way):
+    if any(row[c.QTYPE] != QueueType.QLOCAL for row in path.definitions_on(path.others, rows)):
         return Design.ALIAS_ON_A_GATEWAY
     return Design.SHARED_QUEUE
 
@@ -135,7 +138,7 @@ def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
     If the hosts differ in a name's type or alias target, the new host follows the majority.
     """
     on_new = group_by(_rows_of(new, rows), itemgetter(c.QUEUE))
-    definitions = _host_definitions(path, rows)
+    definitions = path.definitions_on(path.hosts, rows)
     on_hosts = group_by(definitions, itemgetter(c.QUEUE))
     chosen = {queue: _majority_rows(models) for queue, models in sorted(on_hosts.items())}
     # If ORDERS is an alias for A on two hosts and for B on one, the target B is outvoted.
@@ -144,17 +147,13 @@ def queue_needs(path: CurrentPath, rows: Sequence[Row], new: str) -> list[Need]:
     needs: list[Need] = []
     for queue, models in chosen.items():
         # The new host needs the target of an outvoted alias only if that queue is shared itself.
-        if queue not in outvoted or _is_shared(models):
+        if queue not in outvoted or _clusters_of(models):
             needs += _match_queue(new, on_new.get(queue, []), models, path.hosts, on_hosts[queue])
     return needs
 
 
 def _rows_of(qmgr: str, rows: Iterable[Row]) -> list[Row]:
     return [row for row in rows if row[c.QMGR] == qmgr]
-
-
-def _is_shared(definitions: Iterable[Row]) -> bool:
-    return any(row[c.CLUSTER] for row in definitions)
 
 
 def _clusters_of(definitions: Iterable[Row]) -> set[str]:
@@ -258,10 +257,6 @@ def _majority_rows(rows: Sequence[Row]) -> list[Row]:
     return by_shape[min(by_shape, key=lambda shape: (-len(by_shape[shape]), *map(str, shape)))]
 
 
-def _host_definitions(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
-    return [row for row in rows if row[c.QMGR] in path.hosts and row[c.QUEUE] in path.names]
-
-
 def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
     """Return what other queue managers or the application must change to reach a new queue host."""
     # A value of `...` becomes a placeholder in the command, which the administrator must fill in.
@@ -277,11 +272,12 @@ def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
     if path.asked_qmgr in path.hosts:
         why = f"the put names queue manager {path.asked_qmgr}: leave the queue manager name blank"
         needs.append(Need("the application", "", why))
-    if not _is_shared(_host_definitions(path, rows)) and not _remotes_naming_a_host(path, rows):
+    on_hosts = path.definitions_on(path.hosts, rows)
+    if not _clusters_of(on_hosts) and not _remotes_naming_a_host(path, rows):
         needs += [
             Need(row[c.QMGR], commands.alter(row[c.QTYPE], row[c.QUEUE], CLUSTER=...),
                  "it is not in a cluster: share it on each host, in a cluster they are all in")
-            for row in _host_definitions(path, rows)
+            for row in on_hosts
         ]  # fmt: skip
     return needs
 
@@ -289,11 +285,8 @@ def needs_elsewhere(path: CurrentPath, rows: Sequence[Row]) -> list[Need]:
 def _remotes_naming_a_host(path: CurrentPath, rows: Iterable[Row]) -> list[Row]:
     return [
         row
-        for row in rows
-        if row[c.QMGR] in path.others
-        and row[c.QUEUE] in path.names
-        and row[c.QTYPE] == QueueType.QREMOTE
-        and row[c.RQMNAME] in path.hosts
+        for row in path.definitions_on(path.others, rows)
+        if row[c.QTYPE] == QueueType.QREMOTE and row[c.RQMNAME] in path.hosts
     ]
 
 
@@ -610,7 +603,7 @@ def _propose(
     topology = read_checked_topology(lake, [snapshot_id])
     on_path = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
     queues = _owners_rows(on_path, c.QUEUE)
-    queue_clusters = _clusters_of(_host_definitions(path, queues))
+    queue_clusters = _clusters_of(path.definitions_on(path.hosts, queues))
     # If the queue is not shared, the new host joins the clusters by which messages reach it now.
     clusters = queue_clusters or {
         route[c.CLUSTER]

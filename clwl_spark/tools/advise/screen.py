@@ -66,7 +66,7 @@ def _object_label(row: Row) -> str:
 
 
 def _weight_advice_parts(advice: Advice) -> Iterator[RenderableType]:
-    if advice.flow and advice.flow.problems:
+    if advice.flow.problems:
         yield from verdict_lines(assess(advice.flow))
     yield from warning_lines(advice.warnings)
     put = advice.put

@@ -8,9 +8,11 @@ its `name` is the object at which name resolution ended, and its `reason` is 0 u
 `is_delivery` marks a cluster channel's final put to a local queue.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import accumulate
+from operator import itemgetter
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -50,7 +52,7 @@ from clwl_spark.routing.paths.repositories import repository_problem
 from clwl_spark.routing.planning.put_authority import PutPermission, put_permissions
 from clwl_spark.routing.planning.topic_tree import REACH, STRING, scopes_with_origin
 from clwl_spark.routing.planning.topics import matching_topics, select_publications
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.caveats import Caveat, caveats_for
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -219,9 +221,10 @@ def collect_caveats(
 ) -> tuple[list[str], list[str]]:
     """Return the distinct (notes, warnings) that qualify the predicted routes of some puts."""
     findings = [finding for put in puts for check in checks or _CHECKS for finding in check(put)]
-    notes = (finding.summary for finding in findings if finding.impact == Impact.NOISE)
-    warnings = (finding.summary for finding in findings if finding.impact == Impact.RISK)
-    return list(dict.fromkeys(notes)), list(dict.fromkeys(warnings))
+    summaries: dict[Impact, list[str]] = defaultdict(list)
+    for finding in findings:
+        summaries[finding.impact].append(finding.summary)
+    return list(dict.fromkeys(summaries[Impact.NOISE])), list(dict.fromkeys(summaries[Impact.RISK]))
 
 
 def _caveat(put: PlannedPut, text: str, *, is_warning: bool = False) -> Finding:
@@ -368,13 +371,10 @@ def _notable_exclusions(put: PlannedPut, name: str) -> list[Exclusion]:
 
 def _check_letter_case(put: PlannedPut) -> Iterator[Finding]:
     for kind, name, rows, column in _names_in_any_case(put):
-        matches = [(row[c.QMGR], row[column]) for row in rows]
-        other_spellings = {spelling for _, spelling in matches} - {name}
-        for other in sorted(other_spellings):
+        by_spelling = group_by(rows, itemgetter(column))
+        for other in sorted(by_spelling.keys() - {name}):
             # A queue manager is its own host, which is not worth saying.
-            hosts = join_names(
-                qmgr for qmgr, spelling in matches if spelling == other and qmgr != other
-            )
+            hosts = join_names(row[c.QMGR] for row in by_spelling[other] if row[c.QMGR] != other)
             where = f" on {hosts}" if hosts else ""
             yield _caveat(
                 put,

@@ -77,7 +77,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.caveats import authority_note, collect_caveats, local_publication_note
-from clwl_spark.tools.explain.wording import elimination_reasons
+from clwl_spark.tools.explain.wording import with_reasons
 from clwl_spark.tools.shared.fixes import FixCheck, simulate_fixes
 
 _LAST_HISTORY: Final = "the history after the last routed batch"
@@ -265,7 +265,9 @@ def _sender_details(
     return SenderDetails(
         reset_epoch=epoch,
         is_defined=qmgr in snapshot.qmgrs(),
-        asks=sender_cache.get(lookup_key, lambda: first_open_repositories(plan, topology)),
+        asks=sender_cache.get(
+            lookup_key, lambda: first_open_repositories(plan.plan, clusters, topology)
+        ),
         view=dict(view),
         authority=authority_note(snapshot, put, plan),
         partly=incomplete,
@@ -303,13 +305,13 @@ def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
-def first_open_repositories(answer: PutPlan, topology: TopologyFrames) -> list[str]:
+def first_open_repositories(
+    plan: Row, found_in: frozenset[str], topology: TopologyFrames
+) -> list[str]:
     """Return the full repositories that a sender asks about an uncached name; [] if it is cached.
 
-    A sender that is a full repository of all the relevant clusters answers itself.
+    A sender that is a full repository of all the candidates' clusters (`found_in`) answers itself.
     """
-    plan = answer.plan
-    found_in = {candidate[c.INSTANCE_CLUSTER] for candidate in answer.candidates}
     # FIRST_OPEN is true if the plan relies on a name that the sender has not cached yet.
     if not plan[c.FIRST_OPEN]:
         return []
@@ -354,12 +356,15 @@ def build_explanation(
         *reader_notes(snapshot, readers),
         *(subscription.text for subscription in excluded),
     ]
+    algorithm = request.semantics.algorithm
     # Callers may modify the rows, and the plan is cached, so they get copies.
     return Explanation(
         excluded=excluded,
         request=request,
         plan=pick(plan, ROUTE_PLANS.names),
-        candidates=_candidates_with_reasons(request, answer),
+        candidates=with_reasons(
+            answer.candidates, ROUTE_CANDIDATES.names, request.qmgr, request.via, algorithm
+        ),
         routes=[dict(route) for route in answer.routes],
         flow=flow,
         findings=findings,
@@ -371,15 +376,6 @@ def build_explanation(
         readers=readers,
         fix_check=simulate_fixes(paths, [flow]),
     )
-
-
-def _candidates_with_reasons(request: ExplainRequest, answer: PutPlan) -> list[Row]:
-    algorithm = request.semantics.algorithm
-    reasons = elimination_reasons(answer.candidates, request.qmgr, request.via, algorithm)
-    return [
-        pick(candidate, ROUTE_CANDIDATES.names) | {"why": why}
-        for candidate, why in zip(answer.candidates, reasons, strict=True)
-    ]
 
 
 _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
@@ -398,7 +394,7 @@ def _check_request(request: ExplainRequest) -> None:
 def check_put_options(options: Mapping[str, str]) -> None:
     """Raise UsageError if a value of object_type, via, bind or scope is invalid."""
     for name, value in options.items():
-        allowed = [member.value for member in _ENUM_OPTIONS[name]]
+        allowed = list(_ENUM_OPTIONS[name])
         if value not in allowed:
             raise UsageError(f"invalid {name} '{value}': use one of {', '.join(allowed)}")
 
@@ -422,9 +418,8 @@ def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[st
     resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
         (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
     )
-    rows = resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()
-    recorded = {(row[c.SNAPSHOT_ID], row[c.PREVIOUS_ID]) for row in rows}
-    return len(recorded.intersection(pairs))
+    recorded = resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()
+    return len(set(pairs).intersection(recorded))
 
 
 def _later_failures(flow: Flow) -> list[str]:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RECENTLY_USED, SAME_ROUTE
 from clwl_spark.mq.text.plurals import plural
 from clwl_spark.mq.vocabulary import Algorithm, PlanKind, Via
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick
 from clwl_spark.tables import columns as c
 
 _INSTANCE_NOUNS: Final = {
@@ -88,6 +88,14 @@ def elimination_reasons(
         return describe(_Elimination(row, rivals, qmgr, via))
 
     return [reason(row) for row in rows]
+
+
+def with_reasons(
+    rows: Sequence[Row], columns: Sequence[str], qmgr: str, via: str, algorithm: Algorithm
+) -> list[Row]:
+    """Return some columns of all of a put's candidates, with `elimination_reasons` as `why`."""
+    reasons = elimination_reasons(rows, qmgr, via, algorithm)
+    return [pick(row, columns) | {"why": why} for row, why in zip(rows, reasons, strict=True)]
 
 
 def _not_in_cluster_text(elimination: _Elimination) -> str:

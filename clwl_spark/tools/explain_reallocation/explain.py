@@ -24,10 +24,10 @@ from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import pick
+from clwl_spark.rows import group_by, pick
 from clwl_spark.rules.marking import ROUTE_ORDER
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.tables import OUTCOMES, REALLOCATIONS
+from clwl_spark.tables import OUTCOMES, REALLOCATIONS, ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import LEFT_AT, REACHED_AT, STAY_REASON, WAIT_CHANNEL
 from clwl_spark.tables.hops import HOP
@@ -47,7 +47,7 @@ from clwl_spark.tables.waiting import (
     IneligibleReason,
     Reallocation,
 )
-from clwl_spark.tools.explain.wording import elimination_reasons
+from clwl_spark.tools.explain.wording import with_reasons
 from clwl_spark.tools.reallocate.account import (
     GONE_AT,
     HELD_UNTIL,
@@ -276,9 +276,12 @@ def explain_message(
     events = done_events(lake).select(EVENT_ID, c.STATUS, c.SNAPSHOT_ID)
     rows = lake.read_or_empty(REALLOCATIONS.name).where(F.col(c.MESSAGE_ID) == F.lit(message_id))
     reallocations = rows.join(events, EVENT_ID).orderBy(EVENT_NUMBER).collect()
+    # MESSAGE_KEY is a hash of the message and its route, and DUPLICATE numbers identical ones.
+    leg_key = itemgetter(c.QMGR, MESSAGE_KEY, DUPLICATE)
+    histories = group_by(reallocations, leg_key)
     documents = []
     for leg in legs:
-        history = [row for row in reallocations if _belongs_to_outcome(row, leg)]
+        history = histories.get(leg_key(leg), [])
         # A later leg is worth explaining only if it has a stored wait, or met a simulated stop.
         is_first_route = leg[HOP] == 1 and not leg[REACHED_AT]
         if is_first_route or leg[HELD_UNTIL] or history:
@@ -376,12 +379,6 @@ def _explain_outcome(lake: Lake, outcome: Row, history: Sequence[Row], rules: Ru
     }
 
 
-def _belongs_to_outcome(row: Row, outcome: Row) -> bool:
-    # MESSAGE_KEY is a hash of the message and its route, and DUPLICATE numbers identical ones.
-    key = itemgetter(c.QMGR, MESSAGE_KEY, DUPLICATE)
-    return bool(key(row) == key(outcome))
-
-
 def _why_sent(lake: Lake, outcome: Row, channel: str, history: Sequence[Row]) -> str | None:
     """Return a text that says why a message must have been sent; None if it may still be waiting.
 
@@ -428,9 +425,8 @@ def _is_in_backlog(lake: Lake, outcome: Row, sender: Sender, waits: WaitingFilte
     """Return whether a routed message is in its channel's backlog after the lake's last put."""
     channels = senders_frame(lake.spark, [sender])
     rows = unsent_outcomes(outcomes_on_channels(lake, channels), {sender: waits}, _END_OF_TIME)
-    for name in (MESSAGE_KEY, DUPLICATE):
-        rows = rows.where(F.col(name) == outcome[name])
-    return not rows.isEmpty()
+    has_key = F.col(MESSAGE_KEY) == outcome[MESSAGE_KEY]
+    return not rows.where(has_key & (F.col(DUPLICATE) == outcome[DUPLICATE])).isEmpty()
 
 
 def _describe_location(
@@ -483,10 +479,9 @@ def _candidates_by_situation(
     by_situation = {}
     for (_, situation), routes in planned.items():
         ordered = sorted(routes.plan.candidates, key=itemgetter(*ROUTE_ORDER, c.CHANNEL_CLUSTER))
-        reasons = elimination_reasons(ordered, outcome[c.QMGR], outcome[c.VIA], rules.algorithm)
-        for candidate, why in zip(ordered, reasons, strict=True):
-            candidate["why"] = why
-        by_situation[situation] = ordered
+        by_situation[situation] = with_reasons(
+            ordered, ROUTE_CANDIDATES.names, outcome[c.QMGR], outcome[c.VIA], rules.algorithm
+        )
     return by_situation
 
 

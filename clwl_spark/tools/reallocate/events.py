@@ -14,6 +14,7 @@ from bisect import bisect_right
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import count
+from operator import attrgetter, itemgetter
 from typing import Final
 
 from pyspark.sql import DataFrame, SparkSession
@@ -26,6 +27,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING, ChannelType
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import (
@@ -415,7 +417,6 @@ class _LakeBacklogs:
         for event in events:
             _snapshot_in_force(event, catalog)  # This raises if no snapshot is in force.
         self._refs = catalog.refs
-        self._begins = [ref.valid_from for ref in self._refs]
         last_at = max((event.at for event in events), default=0)
         snapshot_ids = [ref.snapshot_id for ref in self._snapshots_until(last_at)]
         senders = [event.sender for event in events]
@@ -424,10 +425,11 @@ class _LakeBacklogs:
         # The stored waits are used only if they cover all routed messages and all snapshots.
         self._has_current_waits = bool(events) and follows_waits(lake)
         qmgrs = {event.qmgr for event in events}
-        self._periods = wait_periods(lake, qmgrs) if self._has_current_waits else []
+        periods = wait_periods(lake, qmgrs) if self._has_current_waits else []
+        self._periods = group_by(periods, itemgetter(AT_QMGR, c.CHANNEL))
 
     def _snapshots_until(self, at: int) -> Sequence[SnapshotRef]:
-        return self._refs[: bisect_right(self._begins, at)]
+        return self._refs[: bisect_right(self._refs, at, key=attrgetter("valid_from"))]
 
     def filter_for(self, event: ChannelEvent) -> WaitingFilter:
         """Return the filter for an event, which is that of --since or --backlog if it has either.
@@ -442,11 +444,7 @@ class _LakeBacklogs:
         in_force = snapshots[-1]
         waits = filter_from_status(event.sender, snapshots, self._statuses)
         status = self._statuses.get((in_force.snapshot_id, event.sender), SenderStatus())
-        periods = [
-            period
-            for period in self._periods
-            if (period[AT_QMGR], period[c.CHANNEL]) == event.sender
-        ]
+        periods = self._periods.get(event.sender, [])
         starts = [
             row[REACHED_AT] for row in periods if row[REACHED_AT] <= event.at <= row[HELD_UNTIL]
         ]

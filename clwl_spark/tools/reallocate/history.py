@@ -186,9 +186,7 @@ def _applied_by_routing(
     A snapshot that was inserted later counts as applied if any run knew both. The tables do not
     show which queue managers put messages in that run, so all are assumed to have done so.
     """
-    if snapshot_id not in order:
-        return set()
-    up_to_snapshot = set(order[: order.index(snapshot_id) + 1])
+    up_to_snapshot = set(_up_to(snapshot_id, order))
     known_to_its_runs: set[str] = set().union(*(run for run in run_snapshots if snapshot_id in run))
     # If no run lists this snapshot, all earlier ones are assumed to have been known.
     return up_to_snapshot & (known_to_its_runs or up_to_snapshot)
@@ -224,13 +222,11 @@ def _unapplied_transitions(
     Each is (queue manager, snapshot, previous snapshot). They go up to each event's snapshot, and
     leave out those that the history in `by_qmgr` has already applied.
     """
-    previous = dict(consecutive_pairs(order))
     transitions = set()
     for stop in stops:
-        position = order.index(stop.snapshot_id) if stop.snapshot_id in order else 0
-        for snapshot in order[1 : position + 1]:
+        for snapshot, previous in consecutive_pairs(_up_to(stop.snapshot_id, order)):
             if snapshot not in by_qmgr[stop.what.qmgr].applied_snapshots:
-                transitions.add((stop.what.qmgr, snapshot, previous[snapshot]))
+                transitions.add((stop.what.qmgr, snapshot, previous))
     return transitions
 
 
@@ -268,11 +264,14 @@ def _advance_to_snapshot(
     Returns whether a newly applied one resets the queue manager's workload-balancing factors.
     `resetting` has the (qmgr, snapshot) pairs that do.
     """
-    if stop.snapshot_id not in order:
-        return False
-    pending = set(order[: order.index(stop.snapshot_id) + 1]) - history.applied_snapshots
+    pending = set(_up_to(stop.snapshot_id, order)) - history.applied_snapshots
     history.applied_snapshots |= pending
     return any((stop.what.qmgr, snapshot) in resetting for snapshot in pending)
+
+
+def _up_to(snapshot_id: str, order: Sequence[str]) -> Sequence[str]:
+    """Return a snapshot and the earlier ones; none if it is no longer valid."""
+    return order[: order.index(snapshot_id) + 1] if snapshot_id in order else ()
 
 
 def _only_qmgrs(frame: DataFrame, qmgrs: Sequence[str]) -> DataFrame:

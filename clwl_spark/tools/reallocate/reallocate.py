@@ -23,7 +23,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, json_list
+from clwl_spark.rows import Row, json_list, pick
 from clwl_spark.spark.materialize import checkpoint, persisted, releasing
 from clwl_spark.tables import OUTCOMES, REALLOCATION_CHOICES, REALLOCATION_EVENTS, REALLOCATIONS
 from clwl_spark.tables import columns as c
@@ -266,7 +266,7 @@ def _summary(event: LakeEvent, totals: Mapping[str, Row]) -> EventSummary:
     event_totals = totals.get(
         event.event_id, {"counts": {}, "reasons": {}, "rules": {}, "choices": []}
     )
-    counts = {name: event_totals["counts"].get(name, 0) for name in _COUNTS}
+    counts = dict.fromkeys(_COUNTS, 0) | event_totals["counts"]
     return EventSummary(
         event, counts, event_totals["reasons"], event_totals["rules"], event_totals["choices"]
     )
@@ -308,7 +308,7 @@ def _event_rows(lake: Lake, done: Sequence[EventSummary], progress: Progress) ->
             from_epoch_micros(event.what.at),
             event.snapshot_id,
             progress.value,
-            *(summary.counts[name] for name in _COUNTS),
+            *pick(summary.counts, _COUNTS).values(),
             sum(choice[CHOSEN] for choice in summary.choices),
             waits.by.value,
             optional_datetime(waits.put_from),

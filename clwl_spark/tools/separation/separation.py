@@ -211,10 +211,11 @@ def _with_stand_in_channels(planned_as: DataFrame, topology: TopologyFrames) -> 
         c.OBSERVER: F.lit(DEFAULT_OBSERVER),
         c.QMGR: F.col(_PLANNED_AS),
         c.CHANNEL: F.col(_PLANNED_AS),
+        c.SNAPSHOT_ID: F.col(c.SNAPSHOT_ID),
+        c.CLUSTER: F.col(c.CLUSTER),
     }
     nulls = {field.name: F.lit(None).cast(field.dataType) for field in table.schema}
-    copied = {column: F.col(column) for column in (c.SNAPSHOT_ID, c.CLUSTER)}
-    columns = [(nulls | identity | copied)[column].alias(column) for column in table.columns]
+    columns = [(nulls | identity)[column].alias(column) for column in table.columns]
     rows = members.distinct().select(*columns).fillna(TOPOLOGY_DEFAULTS["cluster_channels"])
     return table.unionByName(rows)
 

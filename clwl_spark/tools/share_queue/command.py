@@ -222,7 +222,7 @@ def _merge_scenario(options: ShareQueueOptions) -> Entries:
     given["queue"] = options.queue and jms.queue_name(options.queue)
     entries |= without_nulls(given)
     members = {str(x.get("name")): dict(x) for x in _toml_tables(entries, _MEMBERS, options)}
-    putters = [dict(x) for x in _toml_tables(entries, _PUTTERS, options)]
+    putters = _toml_tables(entries, _PUTTERS, options)
     if options.put:
         rates = options.put.items() if isinstance(options.put, Mapping) else options.put
         putters = [{"queue_manager": qmgr, "rate": rate} for qmgr, rate in rates]

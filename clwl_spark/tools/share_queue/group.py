@@ -117,21 +117,19 @@ class SharingGroup(_FrozenModel):
     @model_validator(mode="after")
     def _check_consistency(self) -> Self:
         names = [member.name for member in self.queue_managers]
-        duplicate = next((name for name in names if names.count(name) > 1), None)
-        if duplicate is not None:
-            raise ValueError(
-                f"queue manager {duplicate} is listed twice in the queue-sharing group: remove "
-                "one of the entries"
-            )
-        outsider = next(
-            (putter for putter in self.putters if putter.queue_manager not in names), None
-        )
-        if outsider is not None:
-            raise ValueError(
-                f"a putting application runs on {outsider.queue_manager}, which is not a member of "
-                f"queue-sharing group {self.name} ({', '.join(names)}): correct the name, or add "
-                "the queue manager to the group"
-            )
+        for name in names:
+            if names.count(name) > 1:
+                raise ValueError(
+                    f"queue manager {name} is listed twice in the queue-sharing group: remove "
+                    "one of the entries"
+                )
+        for putter in self.putters:
+            if putter.queue_manager not in names:
+                raise ValueError(
+                    f"a putting application runs on {putter.queue_manager}, which is not a member "
+                    f"of queue-sharing group {self.name} ({', '.join(names)}): correct the name, "
+                    "or add the queue manager to the group"
+                )
         if not any(member.getters for member in self.queue_managers):
             raise ValueError(
                 f"no application gets from {self.queue}: add a getting application on at least "

@@ -7,6 +7,7 @@ several.
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, PlanKind
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests
@@ -78,7 +79,7 @@ def compute_balance(
 
 def _simulate_mix(
     choosing: Sequence[tuple[PutVolume, PutPlan]], *, by_factor: bool
-) -> tuple[dict[int, list[float]], bool]:
+) -> tuple[dict[int, list[Fraction]], bool]:
     """Simulate workload balancing of several puts that share a queue manager's channels.
 
     Returns each put's route shares, keyed by `id(plan)`, and whether they are exact. The result is
@@ -92,20 +93,17 @@ def _simulate_mix(
     mruc = DEFAULT_MRUC if limit is None else limit
     streams = [RequestStream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
-    by_plan = {
-        id(plan): [float(share) for share in shares]
-        for (_, plan), shares in zip(choosing, mixed.shares, strict=True)
-    }
+    by_plan = {id(plan): shares for (_, plan), shares in zip(choosing, mixed.shares, strict=True)}
     return by_plan, mixed.is_exact
 
 
-def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[float] | None) -> Row:
+def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[Fraction] | None) -> Row:
     """Return a put and its routes as JSON; `shares` overrides each route's share of messages."""
     alone = [row[EXPECTED_SHARE] for row in plan.routes]
     in_mix = alone if shares is None else shares
     # The step, 1000 div CLWLWGHT, is what MQ adds to a channel's factor when it chooses it.
     routes = [
-        {**row, "step": LARGEST_STEP // row[c.CLWLWGHT], SHARE: share}
+        {**row, "step": LARGEST_STEP // row[c.CLWLWGHT], SHARE: float(share)}
         for row, share in zip(plan.routes, in_mix, strict=True)
     ]
     return {

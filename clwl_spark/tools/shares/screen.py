@@ -57,21 +57,25 @@ def render_shares(shares: Balance, qmgr: str, snapshot_id: str) -> list[Renderab
 
 
 def render_traffic(load: TrafficSharesResult) -> Iterator[RenderableType]:
-    basis = f"on snapshot {load.snapshot_id}" if load.is_simulated else "as they were routed"
+    if load.is_simulated:
+        basis = f"on snapshot {load.snapshot_id}"
+        counts = "expected messages"
+        note = "This is a simulation on one snapshot, from an empty balancing history."
+    else:
+        basis = "as they were routed"
+        counts = "messages"
+        note = "To see why a host got its share, use clwl ask host-shares."
     title = f"{counted(load.messages, 'message')} {basis}, counted on each hop that routes them"
     for loads, heading in ((load.queue_managers, "queue manager"), (load.channels, "channel")):
         rows = [
             (row.get(c.CHANNEL) or row[c.DEST_QMGR], f"{row['expected']:,.0f}", f"{row[SHARE]:.2%}")
             for row in loads[:_MAX_ROWS]
         ]
-        headings = (heading, "expected messages" if load.is_simulated else "messages", "share")
+        headings = (heading, counts, "share")
         yield from (title, Listing(headings, rows, headings[1:]))
         # The second table gets a blank line instead of the title.
         title = ""
-    if load.is_simulated:
-        yield "This is a simulation on one snapshot, from an empty balancing history."
-    else:
-        yield "To see why a host got its share, use clwl ask host-shares."
+    yield note
 
 
 def _totals_table(rows: Sequence[Row], grouping: str) -> RenderableType:

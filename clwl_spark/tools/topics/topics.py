@@ -21,7 +21,7 @@ Cluster Architecture 2", "How big can a cluster be?".
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import reduce
 from itertools import accumulate
 from operator import or_
@@ -47,7 +47,7 @@ from clwl_spark.routing.planning.topic_strings import (
     join_subscriptions_below,
 )
 from clwl_spark.routing.planning.topic_tree import REACH, with_scopes
-from clwl_spark.rows import Row, json_list
+from clwl_spark.rows import Row, json_list, without_keys
 from clwl_spark.snapshots.catalog import select_snapshot
 from clwl_spark.snapshots.views import (
     DEFAULT_OBSERVER,
@@ -75,8 +75,7 @@ from clwl_spark.tables.topics import (
 )
 
 AS_PARENT: Final = "ASPARENT"
-SCOPES: Final = {"PUBSCOPE": c.PUB_SCOPE, "SUBSCOPE": c.SUB_SCOPE}
-"""The column of each scope attribute."""
+SCOPES: Final = (c.PUB_SCOPE, c.SUB_SCOPE)
 
 
 def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
@@ -94,7 +93,7 @@ def cluster_topic_definitions(topics: DataFrame) -> DataFrame:
         c.SUB_ENABLED: True,
         c.PROXYSUB: ProxySub.FIRSTUSE.value,
         c.ALTERED: "",
-        **dict.fromkeys(SCOPES.values(), AS_PARENT),
+        **dict.fromkeys(SCOPES, AS_PARENT),
     }
     columns = other_than(topics.columns, *key, c.OBSERVER, c.SOURCE)
     # The owner's own definition has DEFAULT_OBSERVER, which this order puts first.
@@ -118,7 +117,8 @@ def find_topic_conflicts(definitions: DataFrame) -> DataFrame:
         "PUB": _enabled_text(c.PUB_ENABLED),
         "SUB": _enabled_text(c.SUB_ENABLED),
         "PROXYSUB": F.col(c.PROXYSUB),
-        **{name: F.col(column) for name, column in SCOPES.items()},
+        "PUBSCOPE": F.col(c.PUB_SCOPE),
+        "SUBSCOPE": F.col(c.SUB_SCOPE),
     }
     pairs = F.explode(F.map_from_arrays(F.array(*map(F.lit, values)), F.array(*values.values())))
     by_attribute = definitions.select("*", pairs.alias(ATTRIBUTE, VALUE))
@@ -177,8 +177,7 @@ class TopicCost:
     channels: dict[str, TotalAndPeak]
 
     def to_json(self) -> dict[str, Any]:
-        names = ("cluster", "topic", "topicstr", "clroute", "members", "hosts", "subscribers")
-        return {name: getattr(self, name) for name in (*names, "strings")} | {
+        return without_keys(asdict(self), ("proxies", "channels")) | {
             route: {
                 "proxies": self.proxies[route].total,
                 "most_proxies": self.proxies[route].peak,
@@ -267,14 +266,13 @@ def topic_costs(definitions: DataFrame, channels: DataFrame, subscriptions: Data
 
 
 def total_topic_costs(costs: DataFrame) -> list[TopicCost]:
-    sums = {name: (F.sum(name), F.max(name)) for name in _SUMMED}
     rows = (
         costs.groupBy(c.CLUSTER, c.TOPIC, c.TOPICSTR, c.CLROUTE, MEMBERS)
         .agg(
             F.count_if(IS_HOST).alias("hosts"),
             F.count_if(F.col(SUBSCRIBED) > 0).alias("subscribers"),
             F.sum(SUBSCRIBED).alias("strings"),
-            *(F.struct(*pair).alias(name) for name, pair in sums.items()),
+            *(F.struct(F.sum(name), F.max(name)).alias(name) for name in _SUMMED),
         )
         .orderBy(c.CLUSTER, c.TOPIC)
         .collect()
@@ -396,8 +394,7 @@ def topic_scopes(
     )
     sizes = members.groupBy(*_CLUSTER_KEY).agg(F.count(F.lit(1)).alias(MEMBERS))
     scopes = [
-        F.concat_ws(" and ", F.sort_array(F.collect_set(scope))).alias(scope)
-        for scope in SCOPES.values()
+        F.concat_ws(" and ", F.sort_array(F.collect_set(scope))).alias(scope) for scope in SCOPES
     ]
     host_counts = hosts.groupBy(*_TOPIC_KEY).agg(F.count(F.lit(1)).alias(_HOSTS))
 

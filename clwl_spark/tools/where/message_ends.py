@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 )
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.plurals import plural
 from clwl_spark.mq.vocabulary import Disposition, reason_text
 from clwl_spark.routing.paths.model import Ending, rank_endings
@@ -97,7 +98,7 @@ def _agreeing_with(ends: Sequence[EndingCount], message: Row) -> Row:
     certain = [end.ending for end in ends if end.messages >= 1]
     if certain:
         states = {_state_at(ending) for ending in certain}
-        state = next(urgent.value for urgent in _STATES_BY_URGENCY if urgent in states)
+        state = among(_STATES_BY_URGENCY, states)[0].value
     return {"state": state, "summary": _summary(ends), "hops": _hops_to(ends, message["hops"])}
 
 

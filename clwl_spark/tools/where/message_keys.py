@@ -26,7 +26,7 @@ from clwl_spark.tables.timestamps import (
     format_micros,
     to_epoch_micros,
 )
-from clwl_spark.tools.where.own_values import PutKey, in_turn
+from clwl_spark.tools.where.own_values import PutKey, in_turn, period_of
 
 _DIGITS: Final = 16
 _KEY: Final = re.compile(rf"(.*)@(\d{{4}}-[\d:.T-]+Z)@([0-9a-f]{{{_DIGITS}}})", re.DOTALL)
@@ -67,13 +67,13 @@ def read_keys(lake: Lake, puts: Sequence[PutKey]) -> list[str | None]:
 
     Puts that tie in their number, time and ID get their rows in turn, as in `read_kept_values`.
     """
-    times = [put.put_time for put in puts if put.put_time is not None]
-    if not times:
+    period = period_of(puts)
+    if not period:
         return [None] * len(puts)
     schema = f"{c.QMGR} string, {c.PUT_SEQ} bigint, {_TIME} bigint"
     numbered = {(put.qmgr, put.put_seq, put.put_time) for put in puts}
     wanted = frame_from_rows(lake.spark, numbered, schema)
-    messages = lake.read_times(MESSAGES.name, TimeRanges.of([(min(times), max(times) + 1)]))
+    messages = lake.read_times(MESSAGES.name, period)
     rows = wanted.join(messages.withColumn(_TIME, F.unix_micros(c.PUT_TIME)), wanted.columns)
     columns = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, _TIME, _digest(lake).alias("digest"), KEPT_VALUES)
 

@@ -140,11 +140,10 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
     rows in turn, so that no value is lost.
     """
     names = list(read_kept_types(lake))
-    times = [put.put_time for put in puts if put.put_time is not None]
-    if not (names and times):
+    period = period_of(puts)
+    if not (names and period):
         return [dict.fromkeys(names) for _ in puts]
 
-    period = TimeRanges.of([(min(times), max(times) + 1)])
     distinct = {(put.qmgr, put.put_time) for put in puts}
     wanted = frame_from_rows(lake.spark, distinct, f"{c.QMGR} string, {_TIME} bigint")
     values_by_put = _values_by_put(wanted, lake.read_times(MESSAGES.name, period))
@@ -158,6 +157,12 @@ def read_kept_values(lake: Lake, puts: Sequence[PutKey]) -> list[dict[str, str |
         values = _parse(repeat_text) | _parse(own_text or "")
         kept.append({name: values.get(name.lower()) for name in names})
     return kept
+
+
+def period_of(puts: Sequence[PutKey]) -> TimeRanges:
+    """Return the time from the first put to the last. It is empty if no put has a time."""
+    times = [put.put_time for put in puts if put.put_time is not None]
+    return TimeRanges.of([(min(times), max(times) + 1)] if times else [])
 
 
 def in_turn(puts: Sequence[PutKey], texts_by_put: dict[PutKey, list[str]]) -> Iterator[str | None]:

@@ -8,6 +8,7 @@ from rich.text import Text
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.rows import without_nulls
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import EVIDENCE, Evidence
 from clwl_spark.tools.explain.wording import verdict_text
@@ -23,7 +24,7 @@ def render_message_hops(message: Mapping[str, Any]) -> RenderableType:
     put = "{qmgr}:{put_seq}, put {put_time} to {object_name}".format_map(stated)
     parts: list[RenderableType] = [Text(f"{put}: {message['summary']}", style="bold")]
     identifiers = {c.MESSAGE_ID: message.get("own_message_id"), **message.get("kept", {})}
-    values = [f"{name} {value}" for name, value in identifiers.items() if value is not None]
+    values = [f"{name} {value}" for name, value in without_nulls(identifiers).items()]
     if values:
         parts.append(Text(f"  {', '.join(values)}"))
     if message.get(c.RECORDED_ROUTE):

@@ -86,7 +86,7 @@ from clwl_spark.tables.timestamps import (
 from clwl_spark.tables.waiting import DUPLICATE, MESSAGE_KEY, WaitingBy
 from clwl_spark.time_options import TimeOption, option_micros, optional_micros
 from clwl_spark.tools.explain.caveats import OBJECT_CHECKS, channels_serving_put, collect_caveats
-from clwl_spark.tools.explain.wording import elimination_reasons
+from clwl_spark.tools.explain.wording import with_reasons
 from clwl_spark.tools.explain_reallocation.explain import UnknownMessageError
 from clwl_spark.tools.reallocate.account import (
     GONE_AT,
@@ -270,7 +270,7 @@ class MessageHop:
 
     Attributes:
         number: 1 = where it was put.
-        row: its outcome there, with its current channel and xmitq, or its rejected row.
+        row: its outcome there, with its current channel and xmitq.
         routes: the routes that it was chosen from.
         rank: its position from the end of its channel's messages, if a backlog count applies.
         channel_total: the number of those messages in the lake.
@@ -347,7 +347,7 @@ def _state_text(hop: MessageHop) -> str:
         return f"it is {_local_target_text(hop)} at {row[c.QMGR]}, unless it has been consumed"
     if hop.state == MessageState.ON_XMITQ:
         return f"it is on {row[c.XMITQ]} at {row[c.QMGR]}, or was sent by that queue's channel"
-    if hop.state in (MessageState.FAILED, MessageState.REJECTED):
+    if hop.state == MessageState.FAILED:
         return _failure_text(hop)
     if hop.state == MessageState.NOT_PUT_YET:
         return "it had not been put yet"
@@ -358,8 +358,6 @@ def _state_text(hop: MessageHop) -> str:
 
 def _failure_text(hop: MessageHop) -> str:
     row = hop.row
-    if hop.state == MessageState.REJECTED:
-        return f"it was rejected on {row[c.QMGR]}: {row[c.ERROR]}"
     text = f"its put on {row[c.QMGR]} failed with {reason_text(row[c.REASON])}"
     consequence = hop.causes[0].consequence if hop.causes else ""
     return f"{text}; {consequence}" if consequence else text
@@ -373,8 +371,6 @@ def _local_target_text(hop: MessageHop) -> str:
 
 def _describe_route(hop: MessageHop) -> str:
     row = hop.row
-    if hop.state == MessageState.REJECTED:
-        return f"rejected with {row[c.ERROR]}"
     if row[c.REASON] != 0:
         return f"fails with {reason_text(row[c.REASON])}"
     if row[c.IS_LOCAL]:
@@ -422,7 +418,6 @@ def _explain_state(hop: MessageHop) -> str:
 _STATE_EXPLANATIONS = {
     MessageState.ON_XMITQ: "it is unknown whether that queue's channel has sent it",
     MessageState.NOT_YET: "it has not arrived here yet; this is its predicted route from here",
-    MessageState.REJECTED: "it could not be routed here, so the rest of its route is unknown",
     MessageState.NOT_PUT_YET: "it was put or reallocated after the requested time",
 }
 
@@ -731,7 +726,6 @@ def _hop_document(hop: MessageHop) -> Row:
 _STATES_BY_URGENCY: Final = (
     MessageState.WAITS,
     MessageState.FAILED,
-    MessageState.REJECTED,
     MessageState.ON_XMITQ,
     MessageState.ARRIVED,
     MessageState.SENT,
@@ -786,11 +780,9 @@ class _HopLocator:
 
     def _verdicts(self, plan: Row, candidates: Sequence[Row]) -> list[Row]:
         """Return a put's candidates, each with `why` it was eliminated. The routes come first."""
-        reasons = elimination_reasons(candidates, plan[c.QMGR], plan[c.VIA], self.rules.algorithm)
-        verdicts = [
-            pick(candidate, _CANDIDATE_COLUMNS) | {"why": reason}
-            for candidate, reason in zip(candidates, reasons, strict=True)
-        ]
+        verdicts = with_reasons(
+            candidates, _CANDIDATE_COLUMNS, plan[c.QMGR], plan[c.VIA], self.rules.algorithm
+        )
         return sorted(
             verdicts, key=lambda row: (bool(row["why"]), row[c.DEST_QMGR], row[c.CHANNEL] or "")
         )
