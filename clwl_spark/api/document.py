@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
@@ -106,8 +107,10 @@ class Result(LakeAnswer, Generic[_Value]):
     def __getattr__(self, name: str) -> Any:  # noqa: ANN401
         if name.startswith("_") or name == "value":  # `copy` and `pickle` ask an empty instance.
             raise AttributeError(name)
-        if name in (keys := self._keys()):
-            return self.to_json()[name]
+        document = self.value.to_json()
+        keys = self._keys(document)
+        if name in keys:
+            return self._json(document)[name]
         if hasattr(self.value, name):
             return getattr(self.value, name)
         raise AttributeError(
@@ -115,7 +118,7 @@ class Result(LakeAnswer, Generic[_Value]):
         )
 
     def __dir__(self) -> list[str]:
-        return sorted({*super().__dir__(), *self._keys()})
+        return sorted({*super().__dir__(), *self._keys(self.value.to_json())})
 
     def __repr__(self) -> str:
         return self._plain_text(*self._parts())
@@ -125,8 +128,7 @@ class Result(LakeAnswer, Generic[_Value]):
             return self._text
         return list(terminal.document_parts(self.to_json()))
 
-    def _keys(self) -> list[str]:
-        document = self.value.to_json()
+    def _keys(self, document: object) -> list[str]:
         return (
             [*document, *(["period"] if self._period else [])] if isinstance(document, dict) else []
         )
@@ -161,5 +163,5 @@ class CheckResult(Result[_Value]):
 
 def _json_list_as_frame(items: Sequence[Any]) -> "pd.DataFrame":
     rows = [x if isinstance(x, dict) else {"value": x} for x in items]
-    names = dict.fromkeys(name for row in rows for name in row)
+    names = dict.fromkeys(chain(*rows))
     return rows_to_pandas(({**names, **row} for row in rows), list(names))
