@@ -1,6 +1,5 @@
 """Find cluster caches that are out of date, and channels that cannot deliver updates to them."""
 
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from itertools import chain
 
@@ -13,6 +12,7 @@ from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentenc
 from clwl_spark.routing.paths.model import Hop
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
+from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import WORKLOAD
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -21,17 +21,12 @@ from clwl_spark.tables import columns as c
 
 
 def stale_cache_findings(usage: FlowUsage) -> Iterator[Finding]:
-    records = _captured_records(usage.network)
-    if not records:
-        return
-    hops: dict[str, list[tuple[Hop, Shares]]] = defaultdict(list)
-    for flow_hop, puts in usage.flow_hops:
-        hops[flow_hop.hop.place.qmgr].append((flow_hop.hop, puts))
-    for record in records:
+    hops = group_by(usage.flow_hops, lambda pair: pair[0].hop.place.qmgr)
+    for record in _captured_records(usage.network):
         shares = [
-            (put, share * _affected_share(record, hop))
-            for hop, puts in hops[record.holder]
-            if record.concerns(hop)
+            (put, share * _affected_share(record, flow_hop.hop))
+            for flow_hop, puts in hops.get(record.holder, ())
+            if record.concerns(flow_hop.hop)
             for put, share in puts
         ]
         yield _record_finding(usage, record, shares)

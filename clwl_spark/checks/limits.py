@@ -48,7 +48,7 @@ def stages(network: Network, flow: Flow) -> set[Stage]:
         network.queue(qmgr, name).get(c.STRMQOS) == StreamQuality.MUSTDUP for qmgr, name in queues
     ):
         queues |= _queues_reached(flow.streamed)
-    links = {crossing.link for crossing in flow.crossings}
+    links = set(flow.links)
     queues = queues | {(link.qmgr, link.xmitq) for link in links}
     return {
         *(Stage(qmgr, "queue", name) for qmgr, name in queues if name != ANY_QUEUE),
@@ -83,10 +83,9 @@ def stage_limit(network: Network, stage: Stage, column: str) -> int | None:
 def accepted_length(network: Network, flow: Flow) -> int:
     """Return the MAXMSGL of a flow's first transmission queues; 0 if it uses no channel."""
     xmitq_limits = [
-        stage_limit(network, Stage(crossing.link.qmgr, "queue", crossing.link.xmitq), c.MAXMSGL)
-        or LONGEST_MESSAGE
+        stage_limit(network, Stage(link.qmgr, "queue", link.xmitq), c.MAXMSGL) or LONGEST_MESSAGE
         for flow_hop in flow.flow_hops[:1]
-        for crossing in flow_hop.crossings
+        for link in flow_hop.links
     ]
     qmgr_limit = stage_limit(network, Stage(flow.put.qmgr, "qmgr", ""), c.MAXMSGL)
     return min(max(xmitq_limits, default=0), qmgr_limit or DEFAULT_LENGTH)

@@ -227,8 +227,7 @@ def _starved_instance_finding(network: Network, setting: _Setting, unused_route:
     fixes += [_reset_command(network, rival, setting.keyword) for rival in setting.rivals]
     amount = "almost no" if setting.column == c.CLWLWGHT else "no"
     always = f", even while {qmgr} is down" if setting.column == c.CLWLRANK else ""
-    is_put_disabled = setting.column == c.PUT_ENABLED
-    return Finding(
+    finding = Finding(
         f"starved-by-{setting.keyword.lower()}",
         qmgr,
         name,
@@ -237,10 +236,11 @@ def _starved_instance_finding(network: Network, setting: _Setting, unused_route:
         Impact.DIVERTED,
         confirm=f"{explanation.confirm} on {qmgr}",
         evidence=evidence_in(explanation.row, explanation.fact),
-        subjects=(("queue", qmgr, name),) if is_put_disabled else (),
-        depth=Depth.HINT if is_put_disabled else Depth.DEFINITION,
         may_be_deliberate=True,
     )
+    if setting.column == c.PUT_ENABLED:
+        return replace(finding, subjects=(("queue", qmgr, name),), depth=Depth.HINT)
+    return finding
 
 
 def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
@@ -248,10 +248,10 @@ def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
     keyword = setting.keyword
     if is_channel:
         row = network.row(CLUSTER_CHANNELS, qmgr, c.CHANNEL, name)
-        object_type = "CHANNEL"
+        object_type, chltype = "CHANNEL", "CLUSRCVR"
     else:
         row = network.row(QUEUES, qmgr, c.QUEUE, name)
-        object_type = row.get(c.QTYPE, "QLOCAL")
+        object_type, chltype = row.get(c.QTYPE, "QLOCAL"), None
 
     default = True if setting.column == c.PUT_ENABLED else _WORKLOAD[setting.column]
     fact = f"{commands.parameter(object_type, name)} on {qmgr} "
@@ -259,7 +259,6 @@ def _explain_attribute(network: Network, setting: _Setting) -> _Explanation:
         fact += f"has a different {keyword} from the others in a sender's cluster cache"
     else:
         fact += f"has {commands.parameter(keyword, row[setting.column])}"
-    chltype = "CLUSRCVR" if is_channel else None
     fix = commands.alter(
         object_type, name, CHLTYPE=chltype, **disposition(row), **{keyword: default}
     )

@@ -196,7 +196,7 @@ def snapshot_overview(
 ) -> Overview:
     """List a snapshot's unhealthy channels, suspended qmgrs, and put-disabled or unread queues."""
     objects = snapshot_inventory(context, snapshot, changes)
-    suspended = [row for rows in objects.receivers.values() for row in rows if row[c.SUSPENDED]]
+    suspended = [row for row in objects.all_receivers if row[c.SUSPENDED]]
     disabled = objects.rows(QUEUES, (pc.field(c.CLUSTER) != "") & ~pc.field(c.PUT_ENABLED))
     problems = {
         "channels": _unhealthy_channels(context, objects),
@@ -274,10 +274,9 @@ def _cluster_queues_without_reader(objects: Inventory) -> list[Row]:
     # A queue with IPPROCS(0) may still be read through triggering, so `readers_at` decides. It
     # wants each queue's share of some messages, and any positive number will do here.
     queues = {(queue[c.QMGR], queue[c.QUEUE], 1.0) for queue in cluster_queues}
-    readers = readers_at(objects.index, queues) if queues else []
     return [
         {c.QMGR: reader.qmgr, c.QUEUE: reader.queue, c.CURDEPTH: reader.curdepth}
-        for reader in readers
+        for reader in readers_at(objects.index, queues)
         if reader.state == ReaderState.NO_READER
     ]
 

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain
 from typing import Final
 
 import pyarrow.compute as pc
@@ -87,7 +86,7 @@ def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
     for kind, names in names_by_kind.items():
         yield from ({"kind": kind, "name": name} for name in names if name)
     others = objects.table(MESSAGE_CHANNELS).select([c.CHANNEL, c.QMGR, c.CONNAME]).to_pylist()
-    receivers = list(chain.from_iterable(objects.receivers.values()))
+    receivers = objects.all_receivers
     owners = {row[c.CHANNEL]: row[c.QMGR] for row in (*others, *receivers) if row[c.CHANNEL]}
     yield from ({"kind": c.CHANNEL, "name": name, c.QMGR: qmgr} for name, qmgr in owners.items())
     yield from _searchable_hosts(receivers, others)

@@ -47,11 +47,10 @@ def lasting_failures(
     """
     completed = complete_hops(read_counts(lake))
     ends = sum_completed(completed)
-    has_harm = any(ending.is_harm for ending, _ in ends.endings)
     # Without a snapshot, every repair is unproven, so only a recent period keeps its failures.
     # Without failures, there is nothing to check. `ends` also has the arrivals, which the caller
     # ignores.
-    if not snapshot_id or not has_harm:
+    if not snapshot_id or not ends.has_harm:
         return ends if is_recent else DispositionCounts()
     paths = paths_of(snapshot_id)
     # Count again by put, so that the failed puts can be followed under the snapshot.

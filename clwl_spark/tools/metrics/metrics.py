@@ -141,11 +141,10 @@ def _run_metrics(lake: Lake) -> list[LakeMetric]:
     totals = done.groupBy(engine).agg(F.count("*").alias("runs"), *sums)
     by_engine = collect_dicts(totals.orderBy("engine"))
     reasons = done.select(F.explode("by_reason").alias("reason", "n")).groupBy("reason")
-    rows = collect_dicts(reasons.agg(F.sum("n").alias("n")).orderBy("reason"))
-    outcomes = [Sample(float(row["n"]), {"reason": str(row["reason"])}) for row in rows]
+    outcomes = _by_label("reason", dict(reasons.agg(F.sum("n")).orderBy("reason").collect()))
     rejects = lake.read_or_empty(REJECTED_MESSAGES.name)
     counts = rejects.groupBy(F.coalesce(c.ERROR, F.lit(""))).count().collect()
-    rejected = [Sample(float(count), {"error": error}) for error, count in sorted(counts)]
+    rejected = _by_label("error", dict(sorted(counts)))
     if not lake.exists(RUNS.name):  # A wrong folder must not pass for a lake that is only new.
         lake.expect(MESSAGES.name)
     last_run = newest_run(lake)
@@ -325,7 +324,7 @@ def _lasting_harm(
     recent = ends
     if puts.recent_since != puts.first:
         recent = _count_endings(puts.counts_from(lake, puts.recent_since), inquiry)
-    earlier = _earlier_failures(lake, rule_set, puts.newest_snapshot, puts.recent_since, puts.spans)
+    earlier = _earlier_failures(lake, rule_set, puts)
     failures = [
         count for part in (recent, *earlier) for count in part.counts if count.ending.is_harm
     ]
@@ -370,16 +369,13 @@ def _put_time_metric(which: str, micros: int) -> LakeMetric:
 
 
 def _verdict_metrics(account: Account) -> list[LakeMetric]:
-    overall = account.assessment.verdict
-    verdicts = [
-        Sample(float(verdict == overall), {"verdict": verdict.value}) for verdict in Verdict
-    ]
+    verdicts = _by_label("verdict", dict.fromkeys(Verdict, 0) | {account.assessment.verdict: 1})
     # FINDERS has every kind of doubt, so that a kind without any still has a sample of 0.
     by_kind = dict.fromkeys(FINDERS, 0) | Counter(doubt.kind for doubt in account.doubts)
-    doubts = [Sample(float(by_kind[kind]), {"kind": kind.value}) for kind in by_kind]
+    doubts = _by_label("kind", by_kind)
     # Tolerated doubts are those that the verdict leaves out. A doubt's size is its puts or records.
     tolerated = sum_by((doubt.kind, doubt.size or 0) for doubt in account.tolerated)
-    rows = [Sample(float(size), {"kind": kind.value}) for kind, size in tolerated.items()]
+    rows = _by_label("kind", tolerated)
     return [
         _gauge("clwl_tolerated_rows", "Puts and records that are no doubt, by kind.", rows),
         _gauge("clwl_verdict", "1 for the verdict on the period's messages.", verdicts),
@@ -388,29 +384,26 @@ def _verdict_metrics(account: Account) -> list[LakeMetric]:
 
 
 def _earlier_failures(
-    lake: Lake, rule_set: RuleSet, newest: str, until: int, spans: Sequence[_PutSpan]
+    lake: Lake, rule_set: RuleSet, puts: _CurrentPuts
 ) -> Iterator[DispositionCounts]:
-    """Yield the failures of the puts before the time `until`, unless their cause is repaired.
+    """Yield the failures from before the last day of `puts`, unless their cause is repaired.
 
-    Each cause is checked against the snapshot `newest`. A failure counts if that snapshot still has
+    Each cause is checked against the newest snapshot. A failure counts if that snapshot still has
     its fault, for up to LOOK_BACK.
 
     A snapshot cannot always prove a repair. A day of puts without the failure is then taken as
-    proof. Until there is such a day after `until`, the failures of the last day of earlier puts
-    count too.
-
-    Times are in microseconds since 1970. `spans` has the first and last put under each snapshot.
+    proof. Until `puts` has such a day, the failures of the last day of earlier puts count too.
     """
+    spans, until = puts.spans, puts.recent_since
     first = min(span.first for span in spans)
-    last = max(span.last for span in spans)
     if first >= until:  # There are no earlier puts.
         return
     recent_since = until
-    if last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
+    if puts.last - until < DAY:  # The latest snapshot has less than a day of puts as evidence.
         recent_since = max(min(span.last, until) for span in spans if span.first < until) - DAY
     # A snapshot that is no longer valid cannot prove a repair.
     valid = {ref.snapshot_id for ref in snapshot_catalog(lake, or_empty=True).refs}
-    snapshot_id = newest if newest in valid else None
+    snapshot_id = puts.newest_snapshot if puts.newest_snapshot in valid else None
     paths_of = paths_by_snapshot(lake, rule_set)
 
     def lasting_between(start: int, end: int, *, is_recent: bool) -> Iterator[DispositionCounts]:
@@ -420,7 +413,7 @@ def _earlier_failures(
             yield lasting_failures(part, snapshot_id, rule_set, paths_of, is_recent=is_recent)
 
     yield from lasting_between(recent_since, until, is_recent=True)
-    yield from lasting_between(last - LOOK_BACK, recent_since, is_recent=False)
+    yield from lasting_between(puts.last - LOOK_BACK, recent_since, is_recent=False)
 
 
 def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
@@ -435,9 +428,8 @@ def _arrival_metrics(ends: DispositionCounts) -> list[LakeMetric]:
     arrivals = [
         count for ending, count in ends.endings if ending.has_arrived and not ending.is_harm
     ]
-    failures = [count for ending, count in ends.endings if ending.is_harm]
     arrived = Sample(sum(arrivals, 0.0), basis)
-    lost = Sample(sum(failures, 0.0), basis)
+    lost = Sample(float(ends.harmed), basis)
     return [
         _gauge("clwl_final_dispositions", "The period's messages, by final disposition.", samples),
         _gauge("clwl_messages_arrived", "The period's messages that arrive.", [arrived]),
@@ -528,12 +520,11 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
         for ref in catalog.refs[-1:]
     ]
     name = "clwl_snapshot_valid_from_timestamp_seconds"
+    by_status = _by_label("status", dict(sorted(counts.items())))
     return [
-        _gauge("clwl_snapshots", "Topology snapshots, by status.",
-               [Sample(float(count), {"status": status})
-                for status, count in sorted(counts.items())]),
+        _gauge("clwl_snapshots", "Topology snapshots, by status.", by_status),
         _gauge(name, "When the latest valid snapshot took effect.", valid),
-    ]  # fmt: skip
+    ]
 
 
 def _gate_metrics(lake: Lake) -> list[LakeMetric]:
@@ -555,6 +546,11 @@ def _gate_metrics(lake: Lake) -> list[LakeMetric]:
         _gauge("clwl_gates", "Gates in the latest validation, by verdict.", by_verdict),
         _gauge("clwl_gate_failing", "Rows that failed a gate in the latest validation.", failing),
     ]
+
+
+def _by_label(label: str, values: Mapping[Any, float]) -> list[Sample]:
+    """Return a sample for each entry, with its key as the value of `label`."""
+    return [Sample(float(value), {label: str(key)}) for key, value in values.items()]
 
 
 def _gauge(name: str, description: str, samples: Iterable[Sample]) -> LakeMetric:

@@ -20,7 +20,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod, covered_period
+from clwl_spark.lakehouse.counts.covered_period import covered_period
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.store.lake import Lake
@@ -31,7 +31,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.subscriptions import Subscription
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, only_keys
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.materialize import Materialize, checkpoint, inline
 from clwl_spark.tables import MESSAGES, OUTCOMES, SIGHTINGS
@@ -160,16 +160,13 @@ def _traced_gateways(counts: Counts) -> list[str]:
     return [qmgr for (qmgr,) in traced.select(c.QMGR).distinct().collect()]
 
 
-def chart_width(lake: Lake, period: CoveredPeriod, most: int) -> int:
+def chart_width(lake: Lake, first_put: datetime, last_put: datetime, most: int) -> int:
     """Return the length of a time bucket for a chart with at most `most` buckets, in microseconds.
 
     A width that is not a multiple of the stored counts' bucket needs the single messages. If there
     are too many of those, it is rounded up.
     """
-    first, last = (
-        to_epoch_micros(time) if time else 0 for time in (period.first_put, period.last_put)
-    )
-    width = bucket_width(first, last, most)
+    width = bucket_width(to_epoch_micros(first_put), to_epoch_micros(last_put), most)
     if width % BUCKET == 0:
         return width
 
@@ -311,18 +308,14 @@ def _copies(paths: Paths, flow_hop: FlowHop, routes: Iterable[_Route]) -> tuple[
         copies.append(Copies(qmgr, dest, channel, count, dest in topic_hosts, subscriptions))
         received[dest] += count
 
-    for host, count in received.items():
-        if host in topic_hosts:
-            copies += _forwarded_copies(host, topic_hosts[host], count)
+    for host, count in only_keys(received, topic_hosts).items():
+        copies += _forwarded_copies(host, topic_hosts[host], count)
     return tuple(copies)
 
 
 def _forwarded_copies(host: str, flow_hop: FlowHop, count: int) -> list[Copies]:
     # In reverse, so that the first channel to each destination wins.
-    links = (
-        transfer.crossing.link for transfer in reversed(flow_hop.transfers) if transfer.crossing
-    )
-    channels = {link.dest: link.channel for link in links}
+    channels = {link.dest: link.channel for link in reversed(flow_hop.links)}
     return [
         Copies(host, dest, channel, count, subscriptions=_subscriptions_on(flow_hop, dest))
         for dest, channel in sorted(channels.items())
@@ -331,8 +324,8 @@ def _forwarded_copies(host: str, flow_hop: FlowHop, count: int) -> list[Copies]:
 
 def _subscriptions_on(flow_hop: FlowHop, qmgr: str) -> tuple[Subscription, ...]:
     subscriptions = (
-        transfer.subscription for transfer in flow_hop.transfers if transfer.subscription
+        transfer.subscription
+        for transfer in flow_hop.transfers
+        if transfer.subscription and transfer.subscription.qmgr == qmgr
     )
-    return tuple(
-        dict.fromkeys(subscription for subscription in subscriptions if subscription.qmgr == qmgr)
-    )
+    return tuple(dict.fromkeys(subscriptions))

@@ -123,11 +123,12 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     `present.later` has the lake's latest traffic, if the period ends before that.
     """
     in_period = _problems_by_cause(routed.flows)
-    later = _problems_by_cause(present.later if present else ())
-    flows_by_cause = later | in_period
-    standings = _standings(flows_by_cause, routed, present) if present else {}
-    findings = present.diagnosis.causes if present else []
-    merged_causes = _merge_causes(flows_by_cause, standings, findings)
+    later, standings, findings = {}, {}, []
+    if present:
+        later = _problems_by_cause(present.later)
+        standings = _standings(later | in_period, routed, present)
+        findings = present.diagnosis.causes
+    merged_causes = _merge_causes(later | in_period, standings, findings)
 
     totals = _messages_by_put(routed.flows)
     listed = []

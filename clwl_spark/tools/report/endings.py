@@ -153,7 +153,7 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
     zone = lake_zone(lake)
     if not (period.first_put and period.last_put):
         return RoutedEndings(period, zone=zone)
-    width = max(SECOND, chart_width(lake, period, _MAX_BARS))
+    width = max(SECOND, chart_width(lake, period.first_put, period.last_put, _MAX_BARS))
     completed = complete_hops(read_counts(lake, width))
     collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)

@@ -8,6 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from functools import cached_property
+from itertools import chain
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -103,14 +104,18 @@ class Inventory:
         return dict(sorted(by_qmgr.items()))
 
     @cached_property
+    def all_receivers(self) -> list[Row]:
+        return list(chain.from_iterable(self.receivers.values()))
+
+    @cached_property
     def members(self) -> dict[str, dict[str, bool]]:
         """For each cluster, its queue managers and whether each is a full repository."""
         by_cluster: dict[str, dict[str, bool]] = {}
-        for qmgr, rows in self.receivers.items():
-            for row in rows:
-                if row[c.CLUSTER]:
-                    members = by_cluster.setdefault(row[c.CLUSTER], {})
-                    members[qmgr] = members.get(qmgr, False) or row.get(c.QMTYPE) == QmType.REPOS
+        for row in self.all_receivers:
+            if row[c.CLUSTER]:
+                qmgr = row[c.QMGR]
+                members = by_cluster.setdefault(row[c.CLUSTER], {})
+                members[qmgr] = members.get(qmgr, False) or row.get(c.QMTYPE) == QmType.REPOS
         return dict(sorted(by_cluster.items()))
 
     @cached_property
@@ -271,16 +276,16 @@ def _worst_state_by_qmgr(
     states = {qmgr: "ok" if network.has_status(qmgr) else "unknown" for qmgr in qmgrs}
     # A mark is a queue manager and a state. A channel that is down marks its sender, and each queue
     # manager keeps its worst mark.
-    marks = [
-        (channel[c.QMGR], "affected")
-        for channel in channels
-        if channel["state"] in ("harm", "warn")
-    ]
+    marks = [(channel[c.QMGR], "affected") for channel in _down_channels(channels)]
     for finding in findings:
         marks += _marks_of_finding(finding)
     for qmgr, state in marks:
         states[qmgr] = min(states.get(qmgr, state), state, key=STATES.index)
     return states
+
+
+def _down_channels(channels: Iterable[Row]) -> list[Row]:
+    return [channel for channel in channels if channel["state"] in ("harm", "warn")]
 
 
 def _marks_of_finding(finding: Finding) -> list[tuple[str, str]]:
@@ -323,7 +328,7 @@ def _link_row(groups: frozenset[_Group], channels: Sequence[Row]) -> Row:
         "from": _group_id(min(groups)),
         "to": _group_id(max(groups)),
         "senders": sum(channel[c.CHLTYPE] in SENDING for channel in channels),
-        "down": [channel for channel in channels if channel["state"] in ("harm", "warn")],
+        "down": _down_channels(channels),
         "state": min((channel["state"] for channel in channels), key=STATES.index, default="ok"),
     }
 

@@ -20,10 +20,10 @@ from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.tools.reallocate.account import held_until
 
 _MAX_POINTS: Final = 120
-_QUERIES: Final = (
-    "SELECT * FROM outages ORDER BY waiting DESC, failed DESC, peak_backlog DESC, 3, 1",
-    "SELECT * FROM backlogs ORDER BY changed_at",
+_OUTAGES: Final = (
+    "SELECT * FROM outages ORDER BY waiting DESC, failed DESC, peak_backlog DESC, 3, 1"
 )
+_BACKLOGS: Final = "SELECT * FROM backlogs ORDER BY changed_at"
 _WAITS: Final = "SELECT * FROM waits"
 
 
@@ -41,7 +41,8 @@ def read_outages(counts: Counts) -> list[Row]:
     held = held_counts(lake)
     frames = {"counted_held": held.unionByName(earlier) if earlier else held}
     with open_views_over(lake, ["outages", "backlogs"], frames) as views:
-        outages, changes = (_json_rows(views.query(query)) for query in _QUERIES)
+        outages = _json_rows(views.query(_OUTAGES))
+        changes = _json_rows(views.query(_BACKLOGS))
         carried = {}
         if earlier:
             waits = views.query(_WAITS).where(F.col("first_put") < F.lit(lake.span.since))
@@ -52,18 +53,16 @@ def read_outages(counts: Counts) -> list[Row]:
             carried = {
                 (row.pop("outage"), row.pop("outage_start")): row for row in _json_rows(sums)
             }
-    for outage in outages:
-        none = {"earlier_messages": 0, "earlier_from": None}
-        outage.update(carried.get((outage["outage"], outage["started_at"]), none))
     points = defaultdict(list)
     for change in changes:
         points[change["outage"], change["outage_start"]].append(
             {"at": change["changed_at"], "backlog": change["backlog"]}
         )
-    return [
-        outage | {"points": _thinned(points[outage["outage"], outage["started_at"]])}
-        for outage in outages
-    ]
+    for outage in outages:
+        key = (outage["outage"], outage["started_at"])
+        outage.update(carried.get(key, {"earlier_messages": 0, "earlier_from": None}))
+        outage["points"] = _thinned(points[key])
+    return outages
 
 
 def _waiting_at_start(lake: Lake) -> DataFrame | None:

@@ -5,6 +5,7 @@ rows, COUNT is the number of outcomes, and FIRST the earliest put time. Its `fir
 the applications' own puts.
 """
 
+from collections import ChainMap
 from collections.abc import Callable, Sequence
 from shlex import quote
 from typing import Any, Final
@@ -183,7 +184,7 @@ def read_report(
         lambda: {"conformity": _compare_with_observed(lake, rule_set)},
     ]
     sections = run_parallel(lake.spark, lambda part: part(), parts)
-    fields = {name: value for part in sections for name, value in part.items()}
+    fields = dict(ChainMap(*sections))
     # The parts' keys are the names of fields: `_HEAD_FIELDS` go in the head, and the others in the
     # report's data. "routed" only serves to count the messages.
     head = ReportHead(

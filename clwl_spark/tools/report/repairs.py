@@ -178,8 +178,9 @@ def _channel_doubts(network: Network, endings: Sequence[Ending]) -> Iterator[str
     New puts may only be avoiding it.
     """
     snapshot = f"snapshot {network.snapshot_id}"
-    waits = [ending for ending in endings if ending.disposition == Disposition.WAITING]
-    for ending in waits:
+    for ending in endings:
+        if ending.disposition != Disposition.WAITING:
+            continue
         if not network.has_status(ending.qmgr):
             yield f"There is no channel status of {ending.qmgr} in {snapshot}."
         status = worst_channel_status(network, ending.qmgr, ending.channel)

@@ -8,6 +8,7 @@ from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
 from clwl_spark.mq.text.lists import join_names
+from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
@@ -78,18 +79,21 @@ class WholePaths:
         return cls(first_hops, history.routed.counts, diagnosis, history)
 
     @property
+    def causes(self) -> list[Finding]:
+        """The causes of delivery problems in the latest snapshot, most important first."""
+        return self.diagnosis.causes if self.diagnosis else []
+
+    @property
     def _ranked(self) -> DispositionCounts:
         """The counts of how messages end, with extra data that puts the worst causes first.
 
         The extra data is the backlog that the diagnosis saw at each faulty object. It changes only
         the order of the causes, and no count.
         """
-        causes = self.diagnosis.causes if self.diagnosis else []
         # `held` counts the messages that were seen waiting or dead-lettered. Reversing makes the
         # highest-ranking cause of each object win in the dict.
-        return replace(
-            self.dispositions, backlogs={cause.object: cause.held for cause in reversed(causes)}
-        )
+        backlogs = {cause.object: cause.held for cause in reversed(self.causes)}
+        return replace(self.dispositions, backlogs=backlogs)
 
     @property
     def assessment(self) -> Assessment:

@@ -56,11 +56,6 @@ class ReportResult:
     surprises: list[Finding]
     seconds: float
 
-    @property
-    def causes(self) -> list[Finding]:
-        """The causes of delivery problems in the latest snapshot, most important first."""
-        return self.traffic.diagnosis.causes if self.traffic.diagnosis else []
-
     def to_json(self) -> Row:
         conformity = self.data.conformity
         counts = ("seen", "compared", "agree")
@@ -68,7 +63,7 @@ class ReportResult:
             **self.traffic.dispositions.to_json(),
             **self.traffic.history_json(),
             **self.traffic.assessment.to_json(),
-            "causes": json_list(self.causes),
+            "causes": json_list(self.traffic.causes),
             "report": str(self.file),
             "outcomes": self.data.head.outcomes,
             "surprises": [*map(surprise_json, self.surprises)],

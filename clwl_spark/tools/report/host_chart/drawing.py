@@ -105,10 +105,11 @@ def _lanes(history: QueueHistory) -> list[_Lane]:
     # The episodes are keyed by host, the most important first.
     hosts = list(history.episodes)
     named = hosts if len(hosts) <= _MAX_LANES else hosts[: _MAX_LANES - 1]
-    lanes = []
-    for host in sorted(named, key=lambda host: (host is None, host)):
-        intervals = [interval for interval in history.intervals if interval.host == host]
-        lanes.append(_Lane(host or "No host", intervals, history.episodes[host]))
+    by_host = group_by(history.intervals, lambda interval: interval.host)
+    lanes = [
+        _Lane(host or "No host", by_host.get(host, []), history.episodes[host])
+        for host in sorted(named, key=lambda host: (host is None, host))
+    ]
     others = len(hosts) - len(named)
     if others:
         intervals = [interval for interval in history.intervals if interval.host not in named]
@@ -367,7 +368,7 @@ def _overlap(first: Episode, second: Episode) -> bool:
     Senders notice one outage minutes apart, so a small overlap is ignored.
     """
     shared = min(first.ends_at, second.ends_at) - max(first.starts_at, second.starts_at)
-    shorter = min(episode.ends_at - episode.starts_at for episode in (first, second))
+    shorter = min(first.ends_at - first.starts_at, second.ends_at - second.starts_at)
     return shared > shorter / 10
 
 

@@ -134,11 +134,16 @@ class Change:
     after: list[HostShare] = field(default_factory=list)
     before: list[HostShare] = field(default_factory=list)
 
+    @property
+    def changed_hosts(self) -> set[str | None]:
+        """The hosts that it concerns directly."""
+        return {row.host for row in self.after if row.has_changed}
+
     def moves(self) -> list[Move]:
         """Return each host's share before and after, those that changed or moved most first."""
         before = _shares_by_host(self.before)
         after = _shares_by_host(self.after)
-        changed = {row.host for row in self.after if row.has_changed}
+        changed = self.changed_hosts
         moves = [
             Move(host, before.get(host, 0.0) if before else None, after.get(host, 0.0))
             for host in {*before, *after}
@@ -343,7 +348,7 @@ def _ranked(
     changed: defaultdict[str | None, float] = defaultdict(float)
     for change in changes:
         size = change.size
-        for host in {row.host for row in change.after if row.has_changed}:
+        for host in change.changed_hosts:
             changed[host] += size
 
     def rank(host: str | None) -> tuple[float, float, int, str]:
