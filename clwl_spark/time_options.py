@@ -40,6 +40,10 @@ def parse_time_option(option: str, given: TimeOption) -> datetime:
     )
 
 
+def optional_time(option: str, given: TimeOption | None) -> datetime | None:
+    return None if given is None else parse_time_option(option, given)
+
+
 def is_age(given: TimeOption | None) -> bool:
     """Return whether an option's value is relative to now, unlike a timestamp or a date."""
     return isinstance(given, str) and not {"-", "T"} & {*given}
@@ -123,8 +127,7 @@ class TimeSpan:
         return " ".join(f"{word} {limit}" for word, limit in limits if limit)
 
     def to_json(self) -> dict[str, str | None]:
-        limits = {"since": self.since, "until": self.until}
-        return {x: optional_timestamp(y) for x, y in limits.items()}
+        return {"since": optional_timestamp(self.since), "until": optional_timestamp(self.until)}
 
 
 ALL_TIME: Final = TimeSpan()
@@ -157,8 +160,8 @@ def micros_before(option: str, given: TimeOption, last: int, zone: tzinfo = UTC)
     if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
         return to_epoch_micros(parse_time_or_age(option, given, zone))
     has_offset = bool(given[5:].strip("0123456789:"))
-    days = [from_epoch_micros(last) + timedelta(days=x) for x in (1, 0, -1, -2)]
-    stamps = [f"{day:%Y-%m-%d}T{given}" for day in days]
+    day = from_epoch_micros(last)
+    stamps = [f"{day + timedelta(days=days):%Y-%m-%d}T{given}" for days in (1, 0, -1, -2)]
     candidates = (
         option_micros(option, stamp)
         if has_offset

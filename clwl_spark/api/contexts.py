@@ -129,13 +129,14 @@ def _report_skipped(method: Callable[..., object]) -> Callable[..., object]:
             result = method(self, *args, **kwargs)
         with session_unchanged():
             skipped = list_skipped()
-            why = skipped_text(self._context, skipped) if skipped else ""
-        if skipped:
-            structlog.get_logger().warning("skipped snapshot", why=why)
-            if isinstance(result, LakeAnswer):
-                vars(result)["skipped_snapshots"] = skipped  # The results are frozen.
-            elif isinstance(result, pd.DataFrame):
-                result.attrs.update(skipped_json(skipped).items())
+            if not skipped:
+                return result
+            why = skipped_text(self._context, skipped)
+        structlog.get_logger().warning("skipped snapshot", why=why)
+        if isinstance(result, LakeAnswer):
+            vars(result)["skipped_snapshots"] = skipped  # The results are frozen.
+        elif isinstance(result, pd.DataFrame):
+            result.attrs.update(skipped_json(skipped).items())
         return result
 
     return call

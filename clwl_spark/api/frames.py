@@ -7,6 +7,7 @@ import pandas as pd
 from clwl_spark.api.conversions import rows_to_pandas
 from clwl_spark.api.results import ROUTE
 from clwl_spark.cli.commands.snapshots import SnapshotList
+from clwl_spark.cli.screen.cells import rows_by_column
 from clwl_spark.lakehouse.questions.asking import QueryAnswer
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.rows import optional_json, pick, without_keys
@@ -64,9 +65,7 @@ def sweep_frame(result: SweepResult) -> pd.DataFrame:
 def answer_frame(answer: QueryAnswer) -> pd.DataFrame:
     """Return a built-in query's rows as a pandas DataFrame, with its description in `attrs`."""
     result, question = answer.result, answer.result.question
-    frame = rows_to_pandas(
-        (dict(zip(result.columns, x, strict=True)) for x in result.rows), result.columns
-    )
+    frame = rows_to_pandas(rows_by_column(result), result.columns)
     return _with_attrs(
         frame,
         question=question.question,

@@ -26,7 +26,6 @@ from clwl_spark.cli.commands import collect
 from clwl_spark.cli.commands import ddl as ddl_command
 from clwl_spark.cli.commands import doctor as doctor_command
 from clwl_spark.cli.screen.gates import rule_list
-from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.errors import SetupError, UsageError
 from clwl_spark.lakehouse.questions.asking import QuestionList, ViewList
 from clwl_spark.logs import start_library_logs
@@ -36,6 +35,7 @@ from clwl_spark.snapshots.collect.client import display_script
 from clwl_spark.spark.doctor import doctor_report
 from clwl_spark.time_options import TimeOption
 from clwl_spark.tools.ask import command as ask
+from clwl_spark.tools.ask.screen import questions_table
 from clwl_spark.tools.lint import command as lint
 from clwl_spark.tools.repository import command as repository
 from clwl_spark.tools.repository.screen import render_refresh_costs, render_simulation
@@ -164,8 +164,7 @@ def lint_rules(gates: Paths = ()) -> Result[lint.LintRules]:
 def questions() -> Result[QuestionList]:
     """List the built-in queries that `OpenLake.ask` runs."""
     result = ask.list_questions()
-    rows = [(x.name, x.question) for x in result.questions]
-    return Result(result, [Listing(("name", "question"), rows)])
+    return Result(result, [questions_table(result.questions)])
 
 
 def views() -> Result[ViewList]:

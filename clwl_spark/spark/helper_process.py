@@ -22,6 +22,7 @@ from pyspark.sql import SparkSession
 
 from clwl_spark.errors import raised_within
 from clwl_spark.spark.embedded import embedded_session, queries_released, why_no_embedded_engine
+from clwl_spark.spark.machine import without_spark_variables
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.private_port import can_close_ports
 
@@ -101,7 +102,7 @@ def _helper_of(_pid: int) -> _Helper:
 
 def _start() -> subprocess.Popen[bytes]:
     # Spark's variables would lead the helper's client to the user's JVM or server.
-    variables = {x: y for x, y in os.environ.items() if not x.startswith(("SPARK", "PYSPARK"))}
+    variables = without_spark_variables(os.environ)
     return subprocess.Popen(  # noqa: S603  (our own module)
         [sys.executable, "-P", "-m", __name__],
         stdin=subprocess.PIPE,

@@ -20,10 +20,7 @@ from clwl_spark.errors import SetupError, WorkerLostError
 from clwl_spark.rows import without_keys
 from clwl_spark.spark.conf import LAPTOP_SETTINGS, QUIET_LOG, SHARED_SETTINGS
 from clwl_spark.spark.embedded import CONNECT_MODE
-from clwl_spark.spark.internals import (
-    java_package,
-    start_gateway,
-)
+from clwl_spark.spark.internals import java_package, start_gateway
 from clwl_spark.spark.java_errors import Py4JJavaError, Py4JNetworkError
 from clwl_spark.spark.machine import (
     TemporaryFolder,

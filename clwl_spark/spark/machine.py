@@ -64,6 +64,10 @@ def with_environment(variables: Mapping[str, str]) -> Iterator[None]:
                 os.environ[name] = value
 
 
+def without_spark_variables(env: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in env.items() if not name.startswith(("PYSPARK", "SPARK"))}
+
+
 def peak_mib() -> float:
     """Return this process's peak resident memory in MiB."""
     unit = 1 if sys.platform == "darwin" else 1024

@@ -519,8 +519,6 @@ def main(common: Common, options: DailyOptions) -> int:
 
     clwl daily --records puts/ --lake build/lake --gates our/gates --report build/report
     """
-    from clwl_spark.cli.screen.streams import note
-
     with collector_paused():
         # This loads Great Expectations.
         from clwl_spark.lakehouse.daily import mark_reported, run_daily_job
@@ -532,10 +530,8 @@ def main(common: Common, options: DailyOptions) -> int:
             result = run_daily_job(reporting, settings)
         screen.note(*notes(options, result))
         print_result(screen, result, show(context, options, result))
-        if screen.as_json or common.quiet:
-            for validation in result.validations:
-                for why in validation.notes:
-                    note(f"clwl: {why}")
+        for validation in result.validations:
+            validate.print_hidden_notes(screen, validation)
         # A job that is killed before it has printed its verdict must report the same puts again.
         mark_reported(context, result)
     return _exit_code(result)

@@ -54,9 +54,11 @@ class DdlScript:
         from clwl_spark.lakehouse.store.spark_tables import name_in_catalog
         from clwl_spark.lakehouse.views.stored import new_names_check
 
-        check = [new_names_check(self.lake)] if self.views else []
-        use = [self.schema, f"USE {name_in_catalog(*self.lake.split('.'))}"] if self.schema else []
-        statements = (*use, *self.ddl.values(), *self.alter, *check, *self.views.values())
+        statements = [*self.ddl.values(), *self.alter]
+        if self.schema:
+            use = f"USE {name_in_catalog(*self.lake.split('.'))}"
+            check = new_names_check(self.lake)
+            statements = [self.schema, use, *statements, check, *self.views.values()]
         return "".join(f"{x};\n\n" for x in statements)
 
     def to_json(self) -> dict[str, Any]:

@@ -138,11 +138,10 @@ class IngestOptions(Options):
         from clwl_spark.lakehouse.ingest import ingest as snapshots
         from clwl_spark.lakehouse.stored_snapshots.capture_time import CAPTURED
         from clwl_spark.settings import parse_time_zone
-        from clwl_spark.time_options import parse_time_option
+        from clwl_spark.time_options import optional_time
 
         from_capture = str(self.valid_from).lower() == CAPTURED
-        given = None if from_capture else self.valid_from
-        start = None if given is None else parse_time_option("--valid-from", given)
+        start = None if from_capture else optional_time("--valid-from", self.valid_from)
         return snapshots.IngestSettings(
             start,
             self.observer,
@@ -217,7 +216,7 @@ def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:
         )
     for conflict in summary["disagreements"]:
         subject = f"{conflict['name']} of {conflict['qmgr']} in {conflict['cluster']}"
-        who, what = (", ".join(conflict[x]) for x in ("observers", "columns"))
+        who, what = ", ".join(conflict["observers"]), ", ".join(conflict["columns"])
         yield (f"{who} disagree on {what} for {subject}, and no CLUSDATE shows which is newer")
     if summary["rebuilt"]:
         yield (f"snapshot {summary['snapshot_id']} was rebuilt because its base has changed")

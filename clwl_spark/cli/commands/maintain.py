@@ -106,13 +106,13 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
 def show(_context: Context, _options: MaintainOptions, result: MaintainResult) -> TextParts:
     from clwl_spark.cli.screen.lake import maintenance_notes, maintenance_table
 
+    would_be = "would be " if result.dry_run else ""
     if result.expired_before is not None:
         counts = ", ".join(f"{count:,} from {table}" for table, count in result.expired.items())
-        verb = "would be deleted" if result.dry_run else "deleted"
-        yield f"Rows before {result.expired_before:%Y-%m-%d} {verb}: {counts or 'none'}"
+        yield f"Rows before {result.expired_before:%Y-%m-%d} {would_be}deleted: {counts or 'none'}"
     if result.removed_tables:
-        verb = "would be removed" if result.dry_run else "removed"
-        yield f"Tables that an upgrade replaced, {verb}: {', '.join(result.removed_tables)}"
+        names = ", ".join(result.removed_tables)
+        yield f"Tables that an upgrade replaced, {would_be}removed: {names}"
     yield maintenance_table(result.upkeep, dry_run=result.dry_run)
     yield from maintenance_notes(result.upkeep)
 

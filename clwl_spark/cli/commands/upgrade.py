@@ -64,23 +64,23 @@ def run(context: Context, options: UpgradeOptions) -> UpgradeResult:
 
     from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
     from clwl_spark.lakehouse.migrations.runner import lake_format, upgrade_lake
+    from clwl_spark.lakehouse.migrations.upgrade import Upgrade
     from clwl_spark.lakehouse.store.format import FORMAT
     from clwl_spark.tables import SNAPSHOTS
 
     lake, dry_run = context.lake, options.dry_run
     was_current = lake_format(lake) == FORMAT
-    done = None if dry_run else upgrade_lake(context)
+    done = Upgrade(context) if dry_run else upgrade_lake(context)
     # An empty lake needs no migration, but its tables can lack columns.
     tables = upgrade_tables(lake, dry_run=dry_run)
     if not tables:
         raise MissingLakeError(SNAPSHOTS.name, f"lake {lake.root}")
     changed = [gap for gap in tables if gap.columns or gap.checks]
-    changed += done.tables if done else []
+    changed += done.tables
     structlog.get_logger().info(
         "upgraded", lake=lake.root, dry_run=dry_run, there=len(tables), changed=len(changed)
     )
-    notes = done.notes if done else []
-    return UpgradeResult(lake.root, dry_run, FORMAT, was_current, len(tables), changed, notes)
+    return UpgradeResult(lake.root, dry_run, FORMAT, was_current, len(tables), changed, done.notes)
 
 
 def show(_context: Context, _options: UpgradeOptions, result: UpgradeResult) -> TextParts:

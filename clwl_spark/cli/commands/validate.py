@@ -17,6 +17,7 @@ from clwl_spark.cli.command_list import job_tool
 from clwl_spark.errors import UsageError
 
 if TYPE_CHECKING:
+    from clwl_spark.cli.screen.streams import Screen
     from clwl_spark.lakehouse.context import Context
     from clwl_spark.lakehouse.job.validate import GateRequest
     from clwl_spark.lakehouse.validate.gx_project import GxProject
@@ -241,6 +242,13 @@ def show(_context: Context, options: ValidateOptions, report: ValidationReport) 
         yield "Add --explain to see the failing rows and how to fix them"
 
 
+def print_hidden_notes(screen: Screen, report: ValidationReport) -> None:
+    """Print a report's notes on standard error, if the text that has them is not shown."""
+    if screen.as_json or screen.quiet:
+        for why in report.notes:
+            screen.note(f"clwl: {why}")
+
+
 def main(common: Common, options: ValidateOptions) -> int:
     """Run the quality gates on new snapshots, and quarantine those that fail.
 
@@ -267,7 +275,6 @@ def main(common: Common, options: ValidateOptions) -> int:
     clwl validate --lake build/lake --observed --explain
     """
     from clwl_spark.cli.screen.gates import gates_summary
-    from clwl_spark.cli.screen.streams import note
     from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 
     with collector_paused():
@@ -279,8 +286,7 @@ def main(common: Common, options: ValidateOptions) -> int:
             report = run_gates(reporting, request)
         screen.document(report.to_json())
         screen.show(*show(context, options, report))
-        for why in report.notes if screen.as_json or common.quiet else ():
-            note(f"clwl: {why}")
+        print_hidden_notes(screen, report)
         if report.failed and screen.as_json:
             screen.note(f"clwl: {report.subject}: {gates_summary(report)}")
         deliver_report(context, request, report)

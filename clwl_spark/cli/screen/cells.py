@@ -4,6 +4,8 @@ from datetime import datetime
 from typing import Final
 
 from clwl_spark.cli.screen.terminal import printable
+from clwl_spark.lakehouse.questions.running import QueryResult
+from clwl_spark.rows import Row
 from clwl_spark.tables.timestamps import format_timestamp
 
 _IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
@@ -11,6 +13,10 @@ _IDENTIFIER_COLUMNS: Final = ("reason", "put_seq", "first_put_seq")
 
 
 _SHARES: Final = ("share", "_share", "share_before", "share_after", "_deviation", "_rate")
+
+
+def rows_by_column(result: QueryResult) -> list[Row]:
+    return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
 
 
 def format_cell(column: str, value: object) -> str:

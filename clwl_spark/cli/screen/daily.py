@@ -6,7 +6,7 @@ from dataclasses import replace
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.cli.screen.cells import format_cell
+from clwl_spark.cli.screen.cells import format_cell, rows_by_column
 from clwl_spark.cli.screen.gates import explain_failed_gates, gates_summary
 from clwl_spark.cli.screen.load import feed_text
 from clwl_spark.cli.screen.terminal import Listing
@@ -21,7 +21,6 @@ from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, Validat
 from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import StoredCause
-from clwl_spark.rows import Row
 
 SHOWN_CAUSES = 5
 _FATES = {
@@ -39,7 +38,7 @@ def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
     """
     by_cause = {
         StoredCause(*(row[name] or "" for name in StoredCause._fields)): row
-        for row in _rows_by_column(causes)
+        for row in rows_by_column(causes)
     }
     cells = []
     for cause in among(order, by_cause):
@@ -50,13 +49,9 @@ def causes_table(causes: QueryResult, order: Sequence[StoredCause]) -> Listing:
     return Listing(("waiting", "failed", "on", "cause"), cells, ("waiting", "failed"))
 
 
-def _rows_by_column(result: QueryResult) -> list[Row]:
-    return [dict(zip(result.columns, values, strict=True)) for values in result.rows]
-
-
 def outage_lines(outages: QueryResult) -> Iterator[str]:
     """Describe the rows of the query `outages` that cost the most messages."""
-    rows = _rows_by_column(outages)
+    rows = rows_by_column(outages)
     rows.sort(key=lambda row: (-row["failed"] - row["waiting"], -row["peak_backlog"]))
     for outage in rows[:SHOWN_CAUSES]:
         start = format_cell("started_at", outage["started_at"])

@@ -37,6 +37,5 @@ def disposition_lines(counts: DispositionCounts, limit: int = 5) -> Iterator[Ren
 
 def _problem_row(ending: Ending, messages: float) -> tuple[str, str]:
     # A problem with 0 messages is only a doubt about their path.
-    amount = format_amount(messages) if messages else ""
-    result = ending.phrase if messages else "not confirmed"
+    amount, result = (format_amount(messages), ending.phrase) if messages else ("", "not confirmed")
     return amount, ": ".join(filter(None, (result, ending.detail)))

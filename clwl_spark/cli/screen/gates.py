@@ -245,19 +245,19 @@ def explain_failed_gates(report: ValidationReport, *, brief: bool = False) -> li
             f"clwl diagnose explains {counted(len(report.causes), 'cause')} that can stop or "
             f"divert messages, starting with {names}."
         )
-    gates = [line for result in _not_passed(report) for line in _explain_gate(result, brief=brief)]
-    if gates:
-        parts += ["", *gates]
-    if brief and gates:
+    not_passed = _not_passed(report)
+    if not_passed:
+        parts += ["", *_explain_gates(not_passed, brief=brief)]
+    if brief and not_passed:
         parts.append(Text("\nclwl lint --rules explains why each rule matters.", "dim"))
     # These are the reports on further snapshots that were checked at the same time.
     # A fault lasts for many snapshots of an hourly status, so each gate is explained only once.
-    explained = {(result.gate, result.verdict) for result in _not_passed(report)}
+    explained = {(result.gate, result.verdict) for result in not_passed}
     for other in report.others:
         new = [each for each in _not_passed(other) if (each.gate, each.verdict) not in explained]
         if new and (other.failed or other.broken):
             parts += ["", _headline(other)]
-            parts += [line for result in new for line in _explain_gate(result, brief=False)]
+            parts += _explain_gates(new, brief=False)
             explained.update((result.gate, result.verdict) for result in new)
     return [*parts, *_notes(report)]
 
@@ -322,16 +322,16 @@ def _labelled_lines(**facts: str | None) -> Iterator[Text]:
     return (Text.assemble((f"  {label}: ", "dim"), text) for label, text in facts.items() if text)
 
 
-def _explain_gate(result: GateResult, *, brief: bool) -> Iterator[Text]:
-    brief = brief and result.severity != Severity.ERROR
-    rows = result.found.rows[: _BRIEF_ROWS if brief else _TERMINAL_ROWS]
-    yield Text.assemble(_verdict_label(result), (f" {result.gate}", "bold"))
-    yield from _labelled_lines(Expected=result.title)
-    yield from (Text(f"  - {row_text(row)}") for row in rows)
-    more = result.found.failing - len(rows)
-    if more > 0:
-        where = "--json or --html" if brief else "the gate_failures table"
-        yield Text(f"  and {more:,} more (see {where})", "dim")
-    yield from _labelled_lines(
-        Why=None if brief else result.why, Fix=result.remedy, Error=result.found.error
-    )
+def _explain_gates(results: Iterable[GateResult], *, brief: bool) -> Iterator[Text]:
+    for result in results:
+        most, where, why = _TERMINAL_ROWS, "the gate_failures table", result.why
+        if brief and result.severity != Severity.ERROR:
+            most, where, why = _BRIEF_ROWS, "--json or --html", ""
+        rows = result.found.rows[:most]
+        yield Text.assemble(_verdict_label(result), (f" {result.gate}", "bold"))
+        yield from _labelled_lines(Expected=result.title)
+        yield from (Text(f"  - {row_text(row)}") for row in rows)
+        more = result.found.failing - len(rows)
+        if more > 0:
+            yield Text(f"  and {more:,} more (see {where})", "dim")
+        yield from _labelled_lines(Why=why, Fix=result.remedy, Error=result.found.error)

@@ -68,9 +68,18 @@ def notebook_html(answer: str, notes: Sequence[str], tables: Sequence[HtmlTable]
 
 
 def _table_html(table: HtmlTable) -> str:
+    return (
+        f'<div class="wide"><table><caption>{escape(table.caption)}</caption>'
+        f"{table_sections(table)}</table></div>"
+    )
+
+
+def table_sections(table: HtmlTable, heading_attributes: str = "") -> str:
+    """Return the `thead` and `tbody` of a table."""
+    # The class attribute of a column aligns its numbers to the right.
     classes = [' class="number"' if heading in table.numbers else "" for heading in table.headings]
     heads = "".join(
-        f"<th{css}>{escape(heading)}</th>"
+        f"<th{heading_attributes}{css}>{escape(heading)}</th>"
         for heading, css in zip(table.headings, classes, strict=True)
     )
     lines = []
@@ -80,7 +89,4 @@ def _table_html(table: HtmlTable) -> str:
         )
         strong = ' class="strong"' if at in table.strong else ""
         lines.append(f"<tr{strong}>{cells}</tr>")
-    return (
-        f'<div class="wide"><table><caption>{escape(table.caption)}</caption>'
-        f"<thead><tr>{heads}</tr></thead><tbody>{''.join(lines)}</tbody></table></div>"
-    )
+    return f"<thead><tr>{heads}</tr></thead><tbody>{''.join(lines)}</tbody>"

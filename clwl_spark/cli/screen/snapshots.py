@@ -167,8 +167,11 @@ def _merge_cluster_move(rows: list[list[Change]]) -> list[list[Change]]:
 
 
 def _values_with_cluster(changes: Sequence[Change], side: str) -> dict[str, Any]:
-    values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
-    return {c.CLUSTER: changes[0][diff.KEY][c.CLUSTER]} | values
+    return {c.CLUSTER: changes[0][diff.KEY][c.CLUSTER]} | _values(changes, side)
+
+
+def _values(changes: Sequence[Change], side: str) -> dict[str, Any]:
+    return {change[diff.ATTRIBUTE]: change[side] for change in changes}
 
 
 def change_location(change: Change) -> str:
@@ -204,8 +207,7 @@ def change_text(changes: Sequence[Change], where: str = "") -> str:
             transitions.append(f"{old} -> {new}")
         return f"{_object_text(table, key, {})}{where}: {', '.join(transitions)}"
     side = diff.OLD if kind == diff.REMOVED else diff.NEW
-    values = {change[diff.ATTRIBUTE]: change[side] for change in changes}
-    return _object_text(table, key, values) + where
+    return _object_text(table, key, _values(changes, side)) + where
 
 
 def _object_text(table: str, key: Mapping[str, Any], values: Mapping[str, Any]) -> str:

@@ -5,7 +5,7 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, redirect_stdout
+from contextlib import contextmanager, nullcontext, redirect_stdout
 from dataclasses import dataclass
 from io import TextIOWrapper
 from typing import Any, Final, TextIO
@@ -79,10 +79,7 @@ class Screen:
     @contextmanager
     def others_to_stderr(self) -> Iterator[None]:
         """With `--json`, redirect anything else that is printed to standard error."""
-        if not self.as_json:
-            yield
-            return
-        with redirect_stdout(sys.stderr):
+        with redirect_stdout(sys.stderr) if self.as_json else nullcontext():
             yield
 
     @contextmanager

@@ -146,14 +146,14 @@ class Listing:
 
         `columns` are the indices of the columns to show, and the keys of the result.
         """
+        room = width - len(_GAP) * (len(columns) - 1)
         minimum_sizes = {}
         sizes = {}
         for column in columns:
-            minimum_sizes[column], sizes[column] = self._least_and_full_width(column)
-        room = width - len(_GAP) * (len(columns) - 1)
+            minimum_sizes[column], full_size = self._least_and_full_width(column)
+            sizes[column] = min(full_size, room)
         if sum(minimum_sizes.values()) > room:
             return {}
-        sizes = {column: min(size, room) for column, size in sizes.items()}
         # Narrow the columns one character at a time: the numeric ones first, and then the widest.
         while sum(sizes.values()) > room:
             shrinkable = (column for column in columns if sizes[column] > minimum_sizes[column])

@@ -204,7 +204,7 @@ def spark_settings(location: str, *, is_prepared: bool) -> dict[str, str]:
     if not kind or (is_prepared and storage == Storage() and not storage.endpoint_of(kind)):
         return {}
     given = {"s3": _s3a_settings, "azure": _abfs_settings, "gs": _gcs_settings}[kind](storage)
-    return {f"spark.hadoop.fs.{name}": value for name, value in given.items() if value}
+    return {f"spark.hadoop.fs.{name}": value for name, value in without_empty(given).items()}
 
 
 def _s3a_settings(storage: Storage) -> dict[str, str]:

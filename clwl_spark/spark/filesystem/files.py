@@ -70,11 +70,12 @@ def is_file(file: str) -> bool:
 
 def first_missing(files: Sequence[str]) -> str | None:
     """Return the first of the files that does not exist; None if all do."""
-    if not files or not is_store(files[0]):
-        return next((x for x in files if not is_local_file(x)), None)
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        presence = pool.map(is_file, files)
-        return next((x for x, exists in zip(files, presence, strict=True) if not exists), None)
+    if files and is_store(files[0]):
+        with ThreadPoolExecutor(_AT_ONCE) as pool:
+            presence = pool.map(is_file, files)
+    else:
+        presence = map(is_local_file, files)
+    return next((x for x, exists in zip(files, presence, strict=True) if not exists), None)
 
 
 def file_size(file: str) -> int:

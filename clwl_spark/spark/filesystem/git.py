@@ -65,7 +65,7 @@ class SourceLinks:
     def __init__(self, environment: Mapping[str, str], base: str | None) -> None:
         """Take the job's variables, and the revision that removed lines come from, if any."""
         self._base, self._blobs, self._git = base, "", cache(_git)
-        server, name = (environment.get(f"GITHUB_{x}") for x in ("SERVER_URL", "REPOSITORY"))
+        server, name = environment.get("GITHUB_SERVER_URL"), environment.get("GITHUB_REPOSITORY")
         if server and name:
             self._blobs = f"{server}/{name}/blob"
         elif project := environment.get("CI_PROJECT_URL"):

@@ -22,6 +22,7 @@ import pyspark
 
 from clwl_spark.errors import SetupError
 from clwl_spark.spark.libraries import install_command
+from clwl_spark.spark.machine import without_spark_variables
 from clwl_spark.spark.runtime.java import JavaHome
 
 CERTIFICATE_VARIABLES: Final = ("SSL_CERT_FILE", "PIP_CERT", "REQUESTS_CA_BUNDLE")
@@ -281,8 +282,7 @@ def resolve(
         *(("--driver-java-options", options) if options else ()),
         str(program),
     ]
-    bare = {name: value for name, value in env.items() if not name.startswith(("PYSPARK", "SPARK"))}
-    bare |= {
+    bare = without_spark_variables(env) | {
         "JAVA_HOME": str(java.path),
         "SPARK_HOME": str(spark_home),
         "SPARK_CONF_DIR": str(work),

@@ -260,8 +260,7 @@ def _create_views(common: Common, options: AskOptions) -> None:
 
 
 def _print_list(screen: Screen, options: AskOptions) -> None:
-    from clwl_spark.cli.screen.terminal import Listing
-    from clwl_spark.tools.ask.screen import view_parts
+    from clwl_spark.tools.ask.screen import questions_table, view_parts
 
     if options.views:
         views = list_views()
@@ -270,7 +269,5 @@ def _print_list(screen: Screen, options: AskOptions) -> None:
         return
     questions = list_questions()
     screen.document(questions.to_json())
-    rows = [[x.name, x.question] for x in questions.questions]
-    screen.show(
-        Listing(["name", "question"], rows), "\nTo answer a question, run: clwl ask NAME --lake DIR"
-    )
+    hint = "\nTo answer a question, run: clwl ask NAME --lake DIR"
+    screen.show(questions_table(questions.questions), hint)

@@ -9,12 +9,14 @@ from typing import Any, Final
 from rich.console import RenderableType
 from rich.text import Text
 
-from clwl_spark.cli.screen.cells import format_cell
+from clwl_spark.cli.screen.cells import format_cell, rows_by_column
+from clwl_spark.cli.screen.notebook import HtmlTable, table_sections
 from clwl_spark.cli.screen.output_files import html_page
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.counts.dispositions import describe_undelivered
 from clwl_spark.lakehouse.questions.running import QueryResult
+from clwl_spark.lakehouse.questions.sql import Question
 from clwl_spark.lakehouse.views.definitions import View
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import Disposition
@@ -96,27 +98,18 @@ def _result_html(answer: QueryResult) -> str:
 
 
 def _table_html(answer: QueryResult) -> str:
-    # The class attribute of a column aligns its numbers to the right.
-    classes = [' class="number"' if column in answer.numbers else "" for column in answer.columns]
-    heads = "".join(
-        f'<th scope="col"{css}>{escape(heading)}</th>'
-        for heading, css in zip(_as_headings(answer.columns), classes, strict=True)
+    title = answer.question.question
+    table = HtmlTable(
+        title, _as_headings(answer.columns), _cells(answer), _as_headings(answer.numbers)
     )
-    lines = ""
-    for row in answer.rows:
-        cells = "".join(
-            f"<td{css}>{escape(format_cell(column, value))}</td>"
-            for column, value, css in zip(answer.columns, row, classes, strict=True)
-        )
-        lines += f"<tr>{cells}</tr>"
-    return _scrolling_table(heads, lines, answer.question.question)
+    return _scrolling_table(table_sections(table, ' scope="col"'), title)
 
 
-def _scrolling_table(heads: str, lines: str, label: str) -> str:
+def _scrolling_table(sections: str, label: str) -> str:
     """Return an HTML table that scrolls sideways if it is too wide, also by keyboard."""
     return (
         f'<div class="wide" tabindex="0" role="region" aria-label="{escape(label)}"><table>'
-        f"<thead><tr>{heads}</tr></thead><tbody>{lines}</tbody></table></div>"
+        f"{sections}</table></div>"
     )
 
 
@@ -134,9 +127,8 @@ def _columns_html(view: View) -> str:
         f'<tr><td>{escape(name)}</td><td class="text">{escape(meaning)}</td></tr>'
         for name, meaning in view.columns.items()
     )
-    return _scrolling_table(
-        '<th scope="col">column</th><th scope="col">meaning</th>', lines, view.title
-    )
+    heads = '<th scope="col">column</th><th scope="col">meaning</th>'
+    return _scrolling_table(f"<thead><tr>{heads}</tr></thead><tbody>{lines}</tbody>", view.title)
 
 
 def answer_table(answer: QueryResult) -> list[RenderableType]:
@@ -158,19 +150,24 @@ def answer_table(answer: QueryResult) -> list[RenderableType]:
 
 def _result_parts(answer: QueryResult) -> list[RenderableType]:
     title = answer.question.question
-    rows = [dict(zip(answer.columns, row, strict=True)) for row in answer.rows]
+    rows = rows_by_column(answer)
     if not rows:
         return [Text(f"{title} None.")]
     if answer.question.name == "failures":
         return [*_failures_report(rows, has_more=answer.more)]
     if answer.question.name == "causes":
         return [Text(title, "bold"), *chain.from_iterable(map(_cause_lines, rows)), ""]
-    cells = [list(_formatted(row).values()) for row in rows]
-    return [Listing(_as_headings(answer.columns), cells, _as_headings(answer.numbers), title)]
+    return [
+        Listing(_as_headings(answer.columns), _cells(answer), _as_headings(answer.numbers), title)
+    ]
 
 
 def _as_headings(columns: Iterable[str]) -> list[str]:
     return [column.replace("_", " ") for column in columns]
+
+
+def _cells(answer: QueryResult) -> list[list[str]]:
+    return [list(_formatted(row).values()) for row in rows_by_column(answer)]
 
 
 def _formatted(row: Mapping[str, Any]) -> dict[str, str]:
@@ -230,6 +227,11 @@ def _cause_lines(row: Mapping[str, Any]) -> Iterator[Text]:
         yield Text(f"  {cells['detail']}")
     if cells["fix"]:
         yield Text(f"  Fix: {cells['fix']}")
+
+
+def questions_table(questions: Iterable[Question]) -> Listing:
+    rows = [(question.name, question.question) for question in questions]
+    return Listing(("name", "question"), rows)
 
 
 def view_parts(view: View) -> list[RenderableType]:

@@ -114,9 +114,10 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
     started, lake = time.monotonic(), context.lake
     ingested, routed, night = demo.build_demo_lake(context, two_days=options.two_days)
     context.progress("report", 0, 1)
-    is_local = not lake.in_catalog and Path(lake.root).is_dir()
-    page = write_report(context, Path(f"{lake.root}-report")) if is_local else None
-    file, traffic = (page.file, page.traffic) if page else (None, None)
+    file, traffic = None, None
+    if not lake.in_catalog and Path(lake.root).is_dir():
+        page = write_report(context, Path(f"{lake.root}-report"))
+        file, traffic = page.file, page.traffic
     context.progress("report", 1, 1)
     explanation = explain(lake, ExplainRequest(qmgr=demo.PUTTER, object_name=demo.QUEUE))
     seconds = round(time.monotonic() - started, 3)
@@ -142,32 +143,24 @@ def show(context: Context, options: DemoOptions, result: DemoResult) -> TextPart
 
 
 def _next_steps(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
-    from rich.text import Text
-
     from clwl_spark.tools.demo import demo
+    from clwl_spark.tools.demo.screen import next_steps
 
-    steps: dict[str, tuple[str, ...]] = {
-        "Find out why messages do not arrive, and how to fix each cause": ("diagnose",),
-        "Read the whole review, which exits with code 1 on harm": (
-            "review",
-            demo.SNAPSHOT,
-            demo.NIGHT,
-        ),
+    command = context.command_line
+    review = command("review", demo.SNAPSHOT, demo.NIGHT)
+    steps = {
+        "Find out why messages do not arrive, and how to fix each cause": command("diagnose"),
+        "Read the whole review, which exits with code 1 on harm": review,
     }
     if options.two_days:
-        steps["See which traffic moved on the second day"] = ("ask", "moved-traffic")
+        steps["See which traffic moved on the second day"] = command("ask", "moved-traffic")
     else:
-        steps["See what happens if a queue manager stops"] = (
-            "what-if",
-            "--change",
-            "ENDMQM DEPOT1",
-        )
+        what_if = command("what-if", "--change", "ENDMQM DEPOT1")
+        steps["See what happens if a queue manager stops"] = what_if
     if result.report is None:
-        steps["Write the report"] = ("report", "--out", f"{_LAKE}-report")
-    steps["Open the explorer in your browser"] = ("serve",)
-    yield Text("\nNext steps", "bold")
-    for purpose, command in steps.items():
-        yield from (Text(f"  # {purpose}", "dim"), f"  {context.command_line(*command)}")
+        steps["Write the report"] = command("report", "--out", f"{_LAKE}-report")
+    steps["Open the explorer in your browser"] = command("serve")
+    yield from next_steps(steps)
     if result.report is not None:
         yield f"Open the report in a browser: {result.report}"
     if not result.route.messages:

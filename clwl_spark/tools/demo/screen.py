@@ -42,6 +42,13 @@ def traffic_parts(traffic: Mapping[str, Any]) -> Iterator[RenderableType]:
         yield f"  Not routed: {counted(rejected, 'rejected record')}"
 
 
+def next_steps(commands: Mapping[str, str]) -> Iterator[RenderableType]:
+    """Yield the commands to try next, each below its purpose."""
+    yield Text("\nNext steps", "bold")
+    for purpose, command in commands.items():
+        yield from (Text(f"  # {purpose}", "dim"), f"  {command}")
+
+
 def put_parts(explanation: Explanation) -> Iterator[RenderableType]:
     plan = explanation.plan
     yield Text(f"\nWhere does a put to {plan[c.OBJECT_NAME]} on {plan[c.QMGR]} go?", "bold")

@@ -21,6 +21,7 @@ from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.tools.ask import command as ask
 from clwl_spark.tools.demo import tutorial
 from clwl_spark.tools.demo.demo import route_samples
+from clwl_spark.tools.demo.screen import next_steps
 from clwl_spark.tools.review import command as review
 from clwl_spark.tools.review.result import Review
 
@@ -92,12 +93,10 @@ def show(context: Context, story: Story) -> TextParts:
     yield f"{story.gate.verdict.upper()} {story.gate.gate}. Expected: {story.gate.title}"
     for x in story.gate.found.rows:
         yield f"  {x['object_name']} from {x['qmgr']} reaches only {x['only_depot']}"
-    yield Text("\nNext steps", "bold")
     steps = {
         "See the outage in your browser": context.command_line("serve"),
         "Go to the sample files, to run each step yourself with the manual's tutorial": (
             f"cd {quote(str(story.folder))}"
         ),
     }
-    for purpose, command in steps.items():
-        yield from (Text(f"  # {purpose}", "dim"), f"  {command}")
+    yield from next_steps(steps)

@@ -42,9 +42,9 @@ def copy_samples(folder: Path) -> None:
     """Copy the sample files to `data/samples` in a folder. Existing files are not overwritten."""
     samples = samples_folder()
     try:
-        for file in [path for path in samples.rglob("*") if path.is_file()]:
+        for file in sorted(samples.rglob("*")):
             copy = folder / "data/samples" / file.relative_to(samples)
-            if not copy.exists():
+            if file.is_file() and not copy.exists():
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(file, copy)
     except OSError as error:
