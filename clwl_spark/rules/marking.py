@@ -56,8 +56,8 @@ def with_extreme(candidates: DataFrame, extreme: Extreme, value: Column, *within
 
 def eliminate(candidates: DataFrame, losing: Column, number: Column | int) -> DataFrame:
     """Set `eliminated_by` to a rule's number on the remaining routes that meet `losing`."""
-    mark = F.lit(number) if isinstance(number, int) else number
-    verdict = F.when(in_play() & losing, mark.cast("int")).otherwise(F.col(c.ELIMINATED_BY))
+    mark = F.lit(number).cast("int")
+    verdict = F.when(in_play() & losing, mark).otherwise(F.col(c.ELIMINATED_BY))
     return candidates.withColumn(c.ELIMINATED_BY, verdict)
 
 

@@ -151,10 +151,9 @@ HELD_MESSAGES: Final = Table(
     (
         *(
             Column(x.name, x.type, "As in hops, on hop 1")
-            for x in j.HOPS.columns
-            if x.name in (*MESSAGE_KEY, *FIRST_NAMES)
+            for x in j.HOPS.only_columns(*MESSAGE_KEY, *FIRST_NAMES)
         ),
-        *(Column(x.name, x.type, "As in messages") for x in MESSAGES.columns if x.name in OPTIONS),
+        *(Column(x.name, x.type, "As in messages") for x in MESSAGES.only_columns(*OPTIONS)),
         Column(k.PATH_ID, "bigint", "Its path as of the put (paths)"),
         replace(_ID, comment="The path that it really takes (held_paths)"),
         _PREDICTED,
@@ -165,7 +164,7 @@ HELD_MESSAGES: Final = Table(
 HELD_COUNTS: Final = Table(
     "held_counts",
     "One row per held path and row of path_counts: the messages that take that path instead",
-    (_ID, *(x for x in k.PATH_COUNTS.columns if x.name != c.OUT_OF_ORDER), _PREDICTED),
+    (_ID, *k.PATH_COUNTS.without_columns(c.OUT_OF_ORDER), _PREDICTED),
     skipped_by=(c.PUT_TIME, k.FIRST_PUT),
 )
 COUNT_KEY: Final = tuple(other_than(k.COUNT_KEY, c.OUT_OF_ORDER))
@@ -184,7 +183,7 @@ RECORDED_RESULTS: Final = Table(
     "recorded_results",
     "One row per routed message that MQ recorded, or that changes places with a recorded one",
     (
-        *(column for column in HELD_MESSAGES.columns if column.name in MESSAGE_KEY),
+        *HELD_MESSAGES.only_columns(*MESSAGE_KEY),
         text(c.SNAPSHOT_ID, "Snapshot in effect at put_time"),
         text(EVIDENCE, "confirmed or corrected; predicted if the records stop before its end"),
         text(MISMATCH, f"Likeliest cause of a correction: {', '.join(Mismatch)}; null = none"),
@@ -197,7 +196,7 @@ RECORDED_COUNTS: Final = Table(
     "recorded_counts",
     "One row per row of the counts whose messages MQ's records decide, on their real path",
     (
-        *(column for column in k.PATH_COUNTS.columns if column.name in (*COUNT_KEY, k.FIRST_PUT)),
+        *k.PATH_COUNTS.only_columns(*COUNT_KEY, k.FIRST_PUT),
         Column(Evidence.CONFIRMED.value, "bigint", "Number of results that the records confirm"),
         Column(Evidence.CORRECTED.value, "bigint", "Number of results that they correct"),
     ),

@@ -36,8 +36,7 @@ _COMMENTS: Final = {
 }
 _STEP_COLUMNS: Final = tuple(
     Column(x.name, x.type, _COMMENTS.get(x.name, "As in hops"))
-    for x in j.HOPS.columns
-    if x.name not in _PER_MESSAGE
+    for x in j.HOPS.without_columns(*_PER_MESSAGE)
 )
 STEP_NAMES: Final = tuple(x.name for x in _STEP_COLUMNS)
 

@@ -125,6 +125,13 @@ class Table:
     def names(self) -> list[str]:
         return [column.name for column in self.columns]
 
+    def only_columns(self, *names: str) -> list[Column]:
+        """Select columns by name. They keep the table's order."""
+        return [column for column in self.columns if column.name in names]
+
+    def without_columns(self, *names: str) -> list[Column]:
+        return [column for column in self.columns if column.name not in names]
+
     def as_stored(self, existing: Container[str] = ()) -> "Table":
         """Return the declaration without the columns on request that a stored table lacks."""
         columns = (each for each in self.columns if not each.on_request or each.name in existing)

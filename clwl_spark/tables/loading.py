@@ -172,9 +172,7 @@ KEPT_COLUMNS: Final = Table(
     ),
 )
 _RECORDED_PUT: Final = tuple(
-    replace(column, key=False)
-    for column in MESSAGES.columns
-    if column.name not in (c.PUT_SEQ, KEPT_VALUES)
+    replace(column, key=False) for column in MESSAGES.without_columns(c.PUT_SEQ, KEPT_VALUES)
 )
 REPEATED_PUTS: Final = Table(
     "repeated_puts",
@@ -208,11 +206,7 @@ OPEN_HANDLES: Final = Table(
     (
         Column(HANDLE_ID, "bigint", "Hash of the queue manager, connection and object handle"),
         Column(OPENED_AT, "timestamp", "Time of the MQOPEN"),
-        *(
-            x
-            for x in MESSAGES.columns
-            if x.name in (c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND, c.OPEN_ID)
-        ),
+        *MESSAGES.only_columns(c.OBJECT_NAME, c.OBJECT_QMGR, c.BIND, c.OPEN_ID),
     ),
 )
 CLOSED_AT: Final = "closed_at"
@@ -297,7 +291,7 @@ OBSERVED_ROUTES: Final = Table(
         text(c.SOURCE, "Source of the record"),
         LOAD,
         INBOUND_CHANNEL,
-        *(x for x in MESSAGES.columns if x.name in (c.BIND, c.OPEN_ID, c.APPLICATION)),
+        *MESSAGES.only_columns(c.BIND, c.OPEN_ID, c.APPLICATION),
     ),
 )
 ORIGIN: Final = "origin"

@@ -36,10 +36,6 @@ _REBASE_MODES: Final = (
 # Columns
 
 
-def _column(cells: Column | str) -> Column:
-    return F.col(cells) if isinstance(cells, str) else cells
-
-
 def try_cast(cells: Column, type_name: str) -> Column:
     """Cast cells to a type; null where that fails, whether or not ANSI mode is on."""
     if not IS_SPARK_3:
@@ -74,10 +70,10 @@ def make_valid_utf8(cells: Column | str) -> Column:
     return F.make_valid_utf8(cells)
 
 
-def is_valid_utf8(cells: Column | str) -> Column:
+def is_valid_utf8(name: str) -> Column:
     if IS_SPARK_3:
-        return make_valid_utf8(cells) == _column(cells)
-    return F.is_valid_utf8(cells)
+        return make_valid_utf8(name) == F.col(name)
+    return F.is_valid_utf8(name)
 
 
 # Arrow

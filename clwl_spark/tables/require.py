@@ -90,13 +90,14 @@ def check_column_types(dtypes: Mapping[str, str], table: Table) -> None:
 
 
 def wrong_columns(dtypes: Mapping[str, str], table: Table) -> list[str]:
+    lowered = {x.lower(): y for x, y in dtypes.items()}
     if table.by_anyone:
-        dtypes = {x.lower(): y for x, y in dtypes.items()}
-    present = {x.lower() for x in dtypes}  # PUT is not taken for a `put` that is left out
+        dtypes = lowered
     return [
         x.name
         for x in table.columns
-        if not (x.optional and x.name not in present)
+        # PUT is not taken for a `put` that is left out.
+        if not (x.optional and x.name not in lowered)
         and not _is_readable_as(dtypes.get(x.name), x, by_anyone=table.by_anyone)
     ]
 

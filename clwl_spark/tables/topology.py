@@ -7,6 +7,7 @@ from typing import Any, Final
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.attributes import ATTRIBUTES, Attribute
 from clwl_spark.mq.text.lists import other_than
+from clwl_spark.rows import without_nulls
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import (
     FOR_ANALYSTS,
@@ -41,7 +42,7 @@ def attribute_columns(table: str, *origin: Column) -> tuple[Column, ...]:
 
 def _attribute_column(attribute: Attribute) -> Column:
     name, comment, values = attribute.column, attribute.comment, attribute.values
-    stored = [x for x in dict.fromkeys(attribute.words.values()) if x is not None]
+    stored = list(dict.fromkeys(without_nulls(attribute.words).values()))
     if isinstance(values, range) and values.stop > _INT_LIMIT:
         check = f"{name} IS NULL OR {name} >= 0"
         column = Column(name, "bigint", comment, check=check, reason="is negative")

@@ -34,6 +34,7 @@ from clwl_spark.tables.puts.values import (
     cells_matching,
     clean_cells,
     decode_cells,
+    first_with_values,
     is_mqi_name,
 )
 
@@ -151,8 +152,7 @@ class FieldContents:
 
         They are converted to text and cleaned, unless `as_written` is set.
         """
-        with_values = (cells for cells in self.cells(field) if cells.null_count < len(cells))
-        first = next(with_values, pa.nulls(0))
+        first = first_with_values(self.cells(field))
         sample = first.drop_null()[:_SAMPLE] if len(first) else first
         return sample if as_written else clean_cells(cells_as_text(sample)).drop_null()
 

@@ -23,8 +23,14 @@ import pyarrow.compute as pc
 from dateutil import parser
 
 from clwl_spark.errors import InputError, UsageError
+from clwl_spark.rows import group_by
 from clwl_spark.tables.cells import convert_cells
-from clwl_spark.tables.puts.values import cells_as_text, cells_matching, clean_cells
+from clwl_spark.tables.puts.values import (
+    cells_as_text,
+    cells_matching,
+    clean_cells,
+    first_with_values,
+)
 from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, SECOND
 
 NUMERIC_DATE: Final = r"^\D*(?P<date>\d{1,2}[./-]\d{1,2}[./-](?:\d{4}|\d\d))(?:\D|$)"
@@ -337,10 +343,8 @@ class TimestampReader:
     @cached_property
     def is_serial(self) -> bool:
         """Whether most of the file's first dates are Excel's serial day numbers."""
-        first_cells = next(
-            (cells for cells in self.all_dates() if cells.null_count < len(cells)), None
-        )
-        if first_cells is None or pa.types.is_temporal(first_cells.type):
+        first_cells = first_with_values(self.all_dates())
+        if pa.types.is_temporal(first_cells.type):
             return False
         sample = clean_cells(cells_as_text(first_cells[:_SAMPLE])).drop_null()
         return bool(2 * cells_matching(sample, SERIAL).true_count > len(sample))
@@ -455,22 +459,22 @@ class TimestampReader:
         return self._dotted_order if "." in match["date"] else self._other_order
 
     @cached_property
-    def _numeric_dates(self) -> list[str]:
-        """The file's distinct dates whose order of day and month has to be decided."""
+    def _dates_by_dot(self) -> dict[bool, list[str]]:
+        """The file's distinct dates whose order has to be decided, by whether they have a dot."""
         dates: dict[str, None] = {}
         for cells in self.all_dates():
             texts = clean_cells(cells_as_text(cells))
             (extracted,) = pc.extract_regex(texts, NUMERIC_DATE).flatten()
             dates |= dict.fromkeys(extracted.drop_null().unique().to_pylist())
-        return [*dates]
+        return group_by(dates, lambda text: "." in text)
 
     @cached_property
     def _dotted_order(self) -> str:
-        return detect_date_order([text for text in self._numeric_dates if "." in text])
+        return detect_date_order(self._dates_by_dot.get(True, []))
 
     @cached_property
     def _other_order(self) -> str:
-        return detect_date_order([text for text in self._numeric_dates if "." not in text])
+        return detect_date_order(self._dates_by_dot.get(False, []))
 
     @cached_property
     def _time_width(self) -> int:

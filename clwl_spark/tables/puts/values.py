@@ -56,6 +56,11 @@ def decode_cells(cells: pa.Array) -> pa.Array:
     return cells
 
 
+def first_with_values(chunks: Iterable[pa.Array]) -> pa.Array:
+    """Return a column's first chunk that is not all null, or else an empty array."""
+    return next((cells for cells in chunks if cells.null_count < len(cells)), pa.nulls(0))
+
+
 def cells_as_text(cells: pa.Array) -> pa.Array:
     cells = decode_cells(cells)
     arrow_type = cells.type
