@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
 from clwl_spark.mq.text.lists import other_than
+from clwl_spark.mq.text.matches import trimmed_items
 
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""
@@ -56,7 +57,7 @@ def unquote_list(value: str) -> list[str]:
 
 def conname_addresses(conname: str | None) -> list[str]:
     """Return the addresses in a CONNAME, in order and as written."""
-    return [x.strip() for x in (conname or "").split(",") if x.strip()]
+    return trimmed_items((conname or "").split(","))
 
 
 def split_conname(conname: str | None) -> list[str]:

@@ -6,7 +6,9 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
+from clwl_spark.mq.read.records import format_attributes
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.matches import first_group
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
 from clwl_spark.rows import without_empty
 
@@ -76,8 +78,7 @@ class HeldGroup:
     @property
     def put_date(self) -> str:
         """The day in UTC on which the first was dead-lettered, as YYYYMMDD; '' = not stated."""
-        stated = re.search(r"PutDate\((\d{8})\)", self.details)
-        return stated[1] if stated else ""
+        return first_group(re.search(r"PutDate\((\d{8})\)", self.details))
 
 
 @dataclass(slots=True)
@@ -224,4 +225,4 @@ def _decode_header(message: _Message) -> tuple[HeldMessageKey, str] | None:
         return None
     if not _NAME.fullmatch(key.dest_queue + key.dest_qmgr):
         return None
-    return key, " ".join(f"{name}({value})" for name, value in without_empty(more).items())
+    return key, format_attributes(without_empty(more))

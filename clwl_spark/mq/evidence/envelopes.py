@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import COMPOSE_SERVICE, KUBECTL_POD
+from clwl_spark.mq.text.matches import first_group
 from clwl_spark.mq.text.parsers import DECODER, json_objects, numbered_rows
 from clwl_spark.rows import group_by
 
@@ -296,7 +297,7 @@ def _is_mostly_descending(times: Iterable[str]) -> bool:
 
 def _mq_timestamp(text: str) -> str:
     """Return the ISO timestamp that MQ itself wrote in an error log entry, or ''."""
-    return found[1] if (found := _OWN_TIME.search(text)) else ""
+    return first_group(_OWN_TIME.search(text))
 
 
 def _is_reversed(lines: list[str]) -> bool:

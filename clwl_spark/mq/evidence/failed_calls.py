@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq.evidence.catalog import client_cause_in, reason_by_name
 from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.text import limits
+from clwl_spark.mq.text.matches import first_group, search_each
 from clwl_spark.mq.vocabulary import NAME_CHARACTER
 from clwl_spark.rows import without_empty
 
@@ -203,6 +204,12 @@ def _time_in(line: str) -> str:
     return "{}-{}-{}T{}".format(*found.groups()) if found else ""
 
 
+def _method_in(text: str) -> str:
+    """Return "connect", "put" or "get" if a text names such a method of an MQ client, or ''."""
+    found = _METHOD.search(text)
+    return (found.lastgroup or "") if found else ""
+
+
 def _reason_in(line: str) -> int:
     """Return the first MQ reason code on a log line, that of the outermost exception, or 0."""
     matches = (found for form in _FORMS if (found := form.search(line)))
@@ -245,7 +252,7 @@ class _Tracer:
         """Return whether a log line is a stack frame; note if it shows a connect, put or get."""
         if "Exception:" in line or not _FRAME.search(line):
             return False
-        method = (found.lastgroup or "") if (found := _METHOD.search(line.rstrip())) else ""
+        method = _method_in(line.rstrip())
         if "File " in line:  # Python lists its frames before the error, innermost last.
             self.next_method = method
         else:
@@ -291,9 +298,10 @@ def _note_settings(settings: dict[str, str], line: str) -> None:
 
 def _parse_call(trace: _Trace) -> Call:
     text = trace.text
-    values = {name: found[1] for name, x in _LABELLED.items() if (found := x.search(text))}
+    values = search_each(_LABELLED, text)
     values |= without_empty(trace.settings)
-    verb, is_topic = _VERBS[found[1]] if (found := _VERB.search(text)) else "", False
+    verb = _VERBS.get(first_group(_VERB.search(text)), "")
+    is_topic = False
     if wrapper := next((x for x in _WRAPPER.finditer(text) if _VERBS.get(x[1])), None):
         verb = _VERBS[wrapper[1]]
         # The values are quoted in every language, but the words around them differ.
@@ -307,9 +315,7 @@ def _parse_call(trace: _Trace) -> Call:
             values["name"] = found[1 if is_topic else "name"]
             values["object_qmgr"] = found.groupdict("").get("qmgr", "")
     if verb in ("", "open"):
-        method = values.get("verb") or trace.method
-        if not method and (found := _METHOD.search(text)):
-            method = found.lastgroup or ""
+        method = values.get("verb") or trace.method or _method_in(text)
         verb = method or verb or ("connect" if "AMQ9204" in text else "")
     get = values.get
     return Call(

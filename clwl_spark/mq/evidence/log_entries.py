@@ -23,6 +23,7 @@ from clwl_spark.mq.evidence.passages import Damage, Passage, Source
 from clwl_spark.mq.passwords import without_passwords
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.lists import other_than
+from clwl_spark.mq.text.matches import first_group, search_each
 from clwl_spark.mq.text.parsers import DECODER
 from clwl_spark.rows import without_empty
 
@@ -87,7 +88,7 @@ def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) ->
         return {}
     numbers, _, comments = inserts[: limits.LOG_ENTRY_BYTES].partition("Comment")
     comment = dict(_INSERT.findall(comments))
-    values: dict[str, str] = {"queue": meaning.object} if meaning.object else {}
+    values = without_empty({"queue": meaning.object})
     _fill_missing(values, meaning.inserts, [comment.get(x, "") for x in "123"])
     if meaning.numbers:
         arith = dict(_INSERT.findall(numbers))
@@ -101,8 +102,7 @@ def extract_entry_values(message_id: str, qmgr: str, inserts: str, text: str) ->
         if meaning.kind == "not-authorized":
             values |= _denied_access(message_id, qmgr, comment, text)
         elif meaning.kind == "chlauth":
-            active = f"{comments} {text}"
-            values |= {x: y[1] for x, z in _ACTIVE_VALUES.items() if (y := z.search(active))}
+            values |= search_each(_ACTIVE_VALUES, f"{comments} {text}")
         elif message_id.startswith("AMQ5540"):  # It quotes the application, not the user.
             values.pop("name", None)
     return values
@@ -443,25 +443,23 @@ class LogSplitter:
             if header > 0 and before.find(_HEADER, 0, header) >= 0:
                 self._report_headers(before[:header])
             self._index += before.count("\n")
-            end = after.find(_RULE)
             if header < 0:
-                yield self._parse_headerless_entry(
-                    message_id, before, after if end < 0 else after[:end]
-                )
+                yield self._parse_headerless_entry(message_id, before, after.partition(_RULE)[0])
             else:
+                end = after.find(_RULE)
                 if end < 0 or after.find(_HEADER, 0, end) >= 0:
                     body = after.partition(_HEADER)[0]
                     if not _is_complete(body):
                         self._report_damage("the entry is cut short")
                     end = len(_text_written_by_mq(body))
-                qmgr, utc = _QMGR.search(before, header), _UTC.search(before, header)
+                utc = _UTC.search(before, header)
                 yield self._build_entry(
                     message_id,
                     after[:end],
                     before[utc.end() :] if utc else "",
                     time=utc[1] if utc else self._local_time(before, header, text),
-                    qmgr=qmgr[1] if qmgr else "",
-                    host=host[1] if (host := _HOST.search(before, header)) else "",
+                    qmgr=first_group(_QMGR.search(before, header)),
+                    host=first_group(_HOST.search(before, header)),
                     thread=before[header : before.find(")", header, header + 40)][:40],
                 )
             before = after

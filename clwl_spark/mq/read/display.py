@@ -16,6 +16,7 @@ from typing import Final
 
 from clwl_spark.mq.read.keywords import DISPLAYED_KEYWORDS, ENDS, EVERY_KEYWORD, OTHER_VERBS, VERBS
 from clwl_spark.mq.read.records import GROUP_MEMBER, Attributes, DisplayObject
+from clwl_spark.mq.text.matches import first_group
 
 KEY: Final = re.compile(r"[A-Z][A-Z0-9]*(?=\s*\()")
 _WORD: Final = re.compile(r"(?P<keyword>[A-Z][A-Z0-9]*)(?P<opens>[ \t]*\()?")
@@ -512,8 +513,7 @@ def _split_command_prefix(before: str, rest: str) -> tuple[str, str]:
     head, _, tail = rest.strip().partition(" ")
     if not _ATTRIBUTE.match(head):
         return _SIGNS.sub("", head), tail
-    prefix = _PREFIX.fullmatch(before)
-    return (prefix[1] if prefix else ""), rest
+    return first_group(_PREFIX.fullmatch(before)), rest
 
 
 def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
@@ -526,8 +526,7 @@ def _join_zos_line(lines: Sequence[str], index: int) -> tuple[str, int]:
     start = _ATTRIBUTE.search(line)
     if not start:
         # The line may still have a flag without a value, such as NOTRIGGER.
-        bare = _BARE.match(line)
-        return (bare[1] if bare else ""), index + 1
+        return first_group(_BARE.match(line)), index + 1
     text_column = start.start()
     parts = [line[text_column:].rstrip()]
     # A system log has its own columns before the text, and repeats them on continuation lines.

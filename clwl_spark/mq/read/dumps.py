@@ -4,6 +4,8 @@ import re
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 
+from clwl_spark.mq.text.matches import first_group
+
 COLLECTED: Final = re.compile(r'"command":\s*+"[^"]*+",\s*+"time":\s*+"([^"]{20,35})"')
 """The time of a reply that `clwl collect` has saved."""
 LAST_KNOWN: Final = "* Last known definitions, from snapshot"
@@ -70,14 +72,13 @@ def find_dumps(text: str) -> Iterator[Dump]:
         day, *time = header.groups()
         # The footer counts the inquiries that were issued and completed. These should be equal.
         body, footer, counts = dump.partition(_FOOTER)
-        command = _COMMAND.search(body)
         yield Dump(
             generated=f"{day}T{':'.join(time)}",
             qmgrs=tuple(_QMGR.findall(body)),
             has_footer=bool(footer),
             has_unanswered=len(set(_INQUIRIES.findall(counts))) > 1,
             text=dump,
-            command=command[1].strip() if command else "",
+            command=first_group(_COMMAND.search(body)).strip(),
         )
 
 

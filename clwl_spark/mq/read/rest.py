@@ -35,6 +35,7 @@ from clwl_spark.mq.read.records import (
 from clwl_spark.mq.syntax import KEYWORDS
 from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.lists import among
+from clwl_spark.mq.text.matches import first_group
 from clwl_spark.mq.text.parsers import DECODER, json_object, json_objects
 from clwl_spark.mq.vocabulary import RULE_TYPES
 from clwl_spark.rows import only_keys, without_keys
@@ -349,7 +350,7 @@ def _salvage_items(text: str, at: int) -> list[JsonItem]:
     These are the intact elements at the start of its list, followed by a marker for the rest.
     """
     match = _LISTS.search(text, at)
-    list_name = match[1] if match else ""
+    list_name = first_group(match)
     items: list[JsonItem] = []
     if match:
         items = list(_list_items(text, match.end(), list_name))

@@ -51,6 +51,7 @@ from clwl_spark.mq.text import limits
 from clwl_spark.mq.text.cleaning import clean
 from clwl_spark.mq.text.encoding import detect_compression, is_binary
 from clwl_spark.mq.text.lists import other_than
+from clwl_spark.mq.text.matches import first_group, first_word
 
 _WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
 _CALL: Final = re.compile(
@@ -92,7 +93,7 @@ def find_runmqsc_call(line: str) -> RunmqscCall | None:
     qmgr = match["qmgr"].strip("'\"")
     # An argument that is not a plain name, such as $QMGR, counts only if MQSC is fed to the call.
     if here_document or _NAME.fullmatch(qmgr) or "|" in line[: match.start()]:
-        return RunmqscCall(qmgr, here_document[1] if here_document else "")
+        return RunmqscCall(qmgr, first_group(here_document))
     return None
 
 
@@ -232,7 +233,7 @@ def _locate_lines(text: str, scalar: _Scalar, line_number: int) -> Iterator[tupl
     for line in scalar.value.splitlines():
         # Locate the line by its first word, which folding leaves intact. The search is limited for
         # speed, and a line that is not found gets the previous line's number.
-        word = next(iter(line.split()), "")
+        word = first_word(line)
         word_start = text.find(word, position, min(scalar.end, position + 10_000))
         if word_start >= 0:
             line_number += text.count("\n", position, word_start)
@@ -539,7 +540,7 @@ def _read_echo(lines: Lines, index: int, match: Match) -> ScanResult:
             break
     joined = join_continuation_lines(echoed, 0, echoed[0])
     text = joined.text.strip()
-    verb = text.split(maxsplit=1)[0].upper() if text else ""
+    verb = first_word(text).upper()
     # The number is cut to nine digits, because the pattern accepts any number of them.
     return [
         ScriptCommand(index + 1, text, verb, int(match["echo"][:9]), joined.notes, joined.cut)

@@ -67,6 +67,7 @@ from clwl_spark.mq.read.security import (
 from clwl_spark.mq.read.values import interpreted_attributes, misspelling_of
 from clwl_spark.mq.syntax import TYPES
 from clwl_spark.mq.text.lists import among
+from clwl_spark.mq.text.matches import first_group
 from clwl_spark.mq.vocabulary import QSG_TRANSMIT_QUEUE, SYSTEM_CLUSTER_TRANSMIT
 from clwl_spark.rows import only_keys, pick
 
@@ -547,8 +548,7 @@ def _describe_skipped_command(script: ScriptCommand) -> str | None:
         return f"{verb} {word}"
     kind, _ = OBJECTS[word]
     if kind == "channel":
-        match = _CHLTYPE.match(script.text)
-        chltype = match[1].upper() if match else ""
+        chltype = first_group(_CHLTYPE.match(script.text)).upper()
         return f"{chltype} channel" if chltype and chltype not in STORED_CHANNEL_TYPES else None
     return "NAMELIST" if kind == "namelist" else None
 

@@ -23,6 +23,7 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     StatementError,
 )
+from clwl_spark.mq.text.matches import trimmed_items
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_CHARACTER, NAME_LENGTH
 
 BACKLOG: Final = "XQMSGSA"
@@ -154,7 +155,7 @@ def to_column_value(table: str, column: str, text: str) -> object:
     if values is Text.FREE:
         return text
     if values is Text.LIST:  # Commands quote each item, and DISPLAY does not.
-        return ",".join(filter(None, (element.strip("' ") for element in text.split(","))))
+        return ",".join(trimmed_items(text.split(","), "' "))
     if isinstance(values, Text):
         return _check_reference(table, column, text.strip(), values)
     if text and text.upper() not in values:

@@ -4,7 +4,6 @@ Every line stays on its own line number, so that messages point to the right pla
 """
 
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -136,12 +135,7 @@ def split_container_logs(text: str, syntax: Syntax) -> dict[str, tuple[str, list
 
 def straighten_names(text: str) -> str:
     """Replace typographic quotes around names by ASCII ones, keeping the text's length."""
-    if text.isascii():
-        return text
-    return "".join(
-        part if is_value else _QUOTED_NAME.sub(r"'\1'", part)
-        for part, is_value in _split_at_values(text, re.compile(_STRAIGHT))
-    )
+    return _replace_outside_values(_QUOTED_NAME, r"'\1'", text, re.compile(_STRAIGHT))
 
 
 def _without_terminal_codes(text: str) -> str:
@@ -177,18 +171,18 @@ def _without_prefixes(text: str, syntax: Syntax) -> str:
 
 def _replace_typography(line: str, values: re.Pattern[str], quotes: re.Pattern[str]) -> str:
     """Replace typographic quotes and spaces, except where they are part of a value."""
-    parts = _split_at_values(line, values)
+    outside = values.sub(" ", line)
     # Odd spaces between the values show that an editor changed the whole line.
-    if any(_SPACES.search(x) or _INVISIBLE.search(x) for x, is_value in parts if not is_value):
+    if _SPACES.search(outside) or _INVISIBLE.search(outside):
         line = _INVISIBLE.sub("", _SPACES.sub(" ", line))
     if not _CURLY.search(line):
         return line
     line = quotes.sub(_with_straight_quotes, line)
-    rest = [*_split_at_values(line, values)]
-    if sum(len(_CURLY.findall(part)) for part, is_value in rest if not is_value) != 1:
+    outside = values.sub(" ", line)
+    if len(_CURLY.findall(outside)) != 1:
         return line
     # A single quote at a parenthesis belongs to a value that continues on another line.
-    return "".join(part if is_value else _LONE_QUOTE.sub("'", part) for part, is_value in rest)
+    return _replace_outside_values(_LONE_QUOTE, "'", line, values)
 
 
 def _with_straight_quotes(match: re.Match[str]) -> str:
@@ -197,11 +191,14 @@ def _with_straight_quotes(match: re.Match[str]) -> str:
     return match[0] if match["double"] is None else f'{match["before"]}"{match["double"]}"'
 
 
-def _split_at_values(line: str, values: re.Pattern[str]) -> Iterator[tuple[str, bool]]:
-    """Split a line at the matches of `values`; yield each part with whether it is a match."""
+def _replace_outside_values(
+    pattern: re.Pattern[str], replacement: str, line: str, values: re.Pattern[str]
+) -> str:
+    """Replace a pattern in the parts of a line that are between the matches of `values`."""
+    parts: list[str] = []
     at = 0
     for value in values.finditer(line):
-        yield line[at : value.start()], False
-        yield value[0], True
+        parts += [pattern.sub(replacement, line[at : value.start()]), value[0]]
         at = value.end()
-    yield line[at:], False
+    parts.append(pattern.sub(replacement, line[at:]))
+    return "".join(parts)

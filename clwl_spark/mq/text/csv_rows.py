@@ -16,6 +16,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.csv
 
+from clwl_spark.mq.text.matches import trimmed_items
 from clwl_spark.mq.text.plurals import counted
 
 HEADER_BYTES: Final = 1 << 20
@@ -113,7 +114,7 @@ def choose_header(text: bytes, has_needed_names: Callable[[list[str]], bool]) ->
     lines = [*lines_with_cells(text)]
     widest = 0
     for line in lines:
-        names = [cell.strip() for cell in line.cells if cell.strip()]
+        names = trimmed_items(line.cells)
         if len(names) > widest and has_needed_names(names):
             return line
         widest = max(widest, len(names))

@@ -18,6 +18,7 @@ from clwl_spark.mq.attributes import (
     TABLE_OF,
     Attribute,
 )
+from clwl_spark.mq.text.matches import trimmed_items
 from clwl_spark.mq.traffic.activity import normalize_field_name
 from clwl_spark.mq.traffic.records import (
     Document,
@@ -137,7 +138,7 @@ def _column(attribute: Attribute, field: str, value: object) -> Iterator[tuple[s
 
 def _plain_value(attribute: Attribute, value: object) -> object:
     if isinstance(value, list):
-        return ",".join(filter(None, (str(item).strip() for item in value)))
+        return ",".join(trimmed_items(value))
     # STRMQOS has words, but an older amqsevt does not know them, and writes their numbers.
     is_quality = attribute.keyword == "STRMQOS"
     number = whole_number(value)

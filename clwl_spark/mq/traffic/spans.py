@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
+from clwl_spark.mq.text.matches import first_word
 from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     CHANNEL_PROGRAM,
@@ -17,6 +18,7 @@ from clwl_spark.mq.traffic.records import (
     Record,
     RecordError,
     hash_to_open_id,
+    text_field,
     with_errors,
 )
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Bind
@@ -53,7 +55,7 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
     call = _call(span, fields)
     if call not in _PUTS:
         return
-    name = _text_or_none(fields.get("messaging.destination.name"))
+    name = text_field(fields, "messaging.destination.name")
     if not isinstance(qmgr, str) or not qmgr or not name:
         raise RecordError(
             "the OpenTelemetry span of a put is missing service.name or "
@@ -61,9 +63,9 @@ def _put_records(span: Document, qmgr: object) -> Iterator[Record]:
         )
     route = _Route(
         _inbound_channel(fields),
-        _text_or_none(fields.get(f"{_MQ}destination.resolved_name")),
-        _text_or_none(fields.get(f"{_MQ}destination.resolved_qmgr_name")),
-        _text_or_none(fields.get(f"{_MQ}destination.transmission_queue")),
+        text_field(fields, f"{_MQ}destination.resolved_name") or None,
+        text_field(fields, f"{_MQ}destination.resolved_qmgr_name") or None,
+        text_field(fields, f"{_MQ}destination.transmission_queue") or None,
     )
     client = fields.get("messaging.client.id")
     # On a transmission queue, the message is wrapped in another one with its own MsgId.
@@ -125,18 +127,18 @@ def _object_qmgr(fields: Document, route: _Route, qmgr: str, name: str) -> str:
 def _application(fields: Document, route: _Route) -> str | None:
     """Return the program that put a message originally, or None if the span does not show it."""
     if route.inbound_channel is None:
-        return _text_or_none(fields.get(f"{_MQ}application.name"))
+        return text_field(fields, f"{_MQ}application.name") or None
     # A channel made this put. If it forwards the message to a transmission queue, PutApplName is
     # the queue manager's name. Otherwise it is still that of the original program.
     if route.xmitq:
         return None
-    return _text_or_none(fields.get(f"{_MQ}message.put_appl_name"))
+    return text_field(fields, f"{_MQ}message.put_appl_name") or None
 
 
 def _message_columns(span: Document, fields: Document, route: _Route) -> Document:
     """Return the columns for a successful put that are in `messages` but not `observed_routes`."""
     length = fields.get("messaging.message.body.size")
-    trace = _text_or_none(span.get("traceId"))
+    trace = text_field(span, "traceId") or None
     return {
         "persistent": fields.get(f"{_MQ}message.persistent"),
         "msg_length": length if isinstance(length, int) else None,
@@ -154,22 +156,18 @@ def _call(span: Document, fields: Document) -> str:
     The call is the first word of an operation attribute, or of the span's name. Raise `RecordError`
     for a span of MQ that may be a put but names no call, so that it is not skipped silently.
     """
-    operation_name = fields.get("messaging.operation.name")
-    for name in (operation_name, fields.get("messaging.operation"), span.get("name")):
-        word = _first_word(name)
+    operation_name = text_field(fields, "messaging.operation.name")
+    operation = text_field(fields, "messaging.operation")
+    for name in (operation_name, operation, text_field(span, "name")):
+        word = first_word(name).upper()
         if _CALL.fullmatch(word):
             return word
-    if not _first_word(operation_name) and _may_be_mq_put(fields):
+    if not operation_name and _may_be_mq_put(fields):
         raise RecordError(
             "the OpenTelemetry span has no messaging.operation.name, and its name does not start "
             "with an MQI call, so it is not known whether it is a put"
         )
     return ""
-
-
-def _first_word(value: object) -> str:
-    words = value.upper().split() if isinstance(value, str) else []
-    return words[0] if words else ""
 
 
 def _may_be_mq_put(fields: Document) -> bool:
@@ -188,7 +186,7 @@ def _context(trace: str, fields: Document, *, is_wrapped: bool) -> str:
     is in another field.
     """
     key = f"{_MQ}message.original_conversation_id" if is_wrapped else _CORRELATION_ID
-    correlation = (_text_or_none(fields.get(key)) or "").lower()
+    correlation = text_field(fields, key).lower()
     context = f"{trace}/{fields.get(f'{_MQ}message.type', '')}"
     # A CorrelId of zeros means that the message has none.
     return f"{context}/{correlation}" if correlation.strip("0") else context
@@ -201,7 +199,7 @@ def _inbound_channel(fields: Document) -> str | None:
     of clients, but those spans have the client's application name.
     """
     kind, program, description, channel = (
-        _text_or_none(fields.get(f"{_MQ}application.{suffix}")) or ""
+        text_field(fields, f"{_MQ}application.{suffix}")
         for suffix in ("type", "name", "description", "channel_name")
     )
     is_initiator_itself = (
@@ -232,11 +230,6 @@ def otlp_items(document: Document, signal: str) -> Iterator[tuple[Document, Docu
         for scope in json_objects(resource.get(f"scope{signal}")):
             for item in json_objects(scope.get(signal.lower())):
                 yield attributes, item
-
-
-def _text_or_none(value: object) -> str | None:
-    """Return a string without trailing blanks; None if it is blank or not a string."""
-    return value.rstrip() or None if isinstance(value, str) else None
 
 
 def otlp_time(owner: Document, field: str, problem: str) -> datetime:
