@@ -580,7 +580,8 @@ def _int_or_zero(value: str) -> int:
 
 def _requeues(x: Alteration) -> bool:
     """Return whether a change of BOTHRESH or BOQNAME leaves backed-out messages a place to go."""
-    was, now = (_int_or_zero(y("BOTHRESH")) for y in (x.before, x.after))
+    was = _int_or_zero(x.before("BOTHRESH"))
+    now = _int_or_zero(x.after("BOTHRESH"))
     if not now:
         return not was
     is_raised = 0 < was <= now and x.before("BOQNAME") == x.after("BOQNAME")
@@ -839,11 +840,18 @@ REFERENCES: Final = {
 TRIGDATA names a channel only on a transmission queue.
 """
 COMMAND_REFERENCES: Final = {
-    **{(x, "CHANNEL"): ("channel", "") for x in ("START", "STOP", "RESET", "RESOLVE")},
-    **{(x, "LISTENER"): ("listener", "") for x in ("START", "STOP")},
-    **{(x, "QLOCAL"): ("queue", "") for x in ("CLEAR", "MOVE")},
-    **{(x, "QMGR"): ("cluster", "CLUSTER") for x in ("SUSPEND", "RESUME")},
-    **{(x, "SERVICE"): ("SERVICE", "") for x in ("START", "STOP")},
+    ("START", "CHANNEL"): ("channel", ""),
+    ("STOP", "CHANNEL"): ("channel", ""),
+    ("RESET", "CHANNEL"): ("channel", ""),
+    ("RESOLVE", "CHANNEL"): ("channel", ""),
+    ("START", "LISTENER"): ("listener", ""),
+    ("STOP", "LISTENER"): ("listener", ""),
+    ("CLEAR", "QLOCAL"): ("queue", ""),
+    ("MOVE", "QLOCAL"): ("queue", ""),
+    ("SUSPEND", "QMGR"): ("cluster", "CLUSTER"),
+    ("RESUME", "QMGR"): ("cluster", "CLUSTER"),
+    ("START", "SERVICE"): ("SERVICE", ""),
+    ("STOP", "SERVICE"): ("SERVICE", ""),
     ("ALTER", "QMGR"): ("AUTHINFO", "CONNAUTH"),
     ("SET", "AUTHREC"): ("queue", "PROFILE"),
     ("SET", "CHLAUTH"): ("channel", ""),

@@ -13,6 +13,7 @@ from typing import Final
 
 from clwl_spark.mq.passwords import MASK, without_passwords
 from clwl_spark.mq.syntax import QUOTED, quote_name, quote_value
+from clwl_spark.rows import without_nulls
 
 LINE_LENGTH: Final = 72
 """z/OS ignores everything after this column."""
@@ -86,7 +87,7 @@ def command(verb: str, object_type: str, name: object, *flags: str, **attributes
         if not attributes.get("CHLTYPE"):
             raise ValueError(f"{verb} CHANNEL needs CHLTYPE")
         attributes = {"CHLTYPE": None, **attributes}  # MQ requires it right after the name.
-    parameters = (parameter(key, value) for key, value in attributes.items() if value is not None)
+    parameters = (parameter(key, value) for key, value in without_nulls(attributes).items())
     subject = parameter(object_type, name) if name else object_type
     return " ".join([verb, subject, *parameters, *flags])
 

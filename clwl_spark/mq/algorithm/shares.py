@@ -51,9 +51,9 @@ def long_run_shares(routes: Sequence[Route], mruc: int) -> list[Fraction]:
       step, because the lowest factor goes next.
     - Only the first route over a channel is ever chosen, because the others tie with it.
     """
-    if routes and all(route.is_local for route in routes):
+    remote = _remote_routes(routes)
+    if routes and not remote:
         return [Fraction(1)] + [Fraction(0)] * (len(routes) - 1)
-    remote = [route for route in routes if not route.is_local]
     if len(remote) <= mruc:
         return _shares_among(routes, range(len(routes)))
     return _shares_among(routes, _stable_recent_routes(routes, mruc))
@@ -77,12 +77,16 @@ def _has_weights(routes: Sequence[Route], kept: Sequence[int]) -> bool:
     return any(routes[index].clwlwght != DEFAULT_WEIGHT for index in kept)
 
 
+def _remote_routes(routes: Sequence[Route]) -> list[int]:
+    return [index for index, route in enumerate(routes) if not route.is_local]
+
+
 def _recent_routes(routes: Sequence[Route], mruc: int, numbers: Counter[ChannelKey]) -> list[int]:
     """Return the indexes of local routes and the CLWLMRUC most recently used remote ones."""
-    remote = [index for index, route in enumerate(routes) if not route.is_local]
+    remote = _remote_routes(routes)
     remote.sort(key=lambda index: -numbers[routes[index].key])
-    local = [index for index, route in enumerate(routes) if route.is_local]
-    return sorted(local + remote[:mruc])
+    dropped = remote[mruc:]
+    return sorted(set(range(len(routes))).difference(dropped))
 
 
 def _stable_recent_routes(routes: Sequence[Route], mruc: int) -> list[int]:

@@ -29,6 +29,7 @@ from clwl_spark.mq.read.records import (
     StatementError,
     all_definitions,
     definitions_of,
+    files_with,
     with_subtype,
 )
 from clwl_spark.mq.read.rows import (
@@ -108,7 +109,7 @@ def override_base_repositories(states: Sequence[FileState], namelists: Namelists
     file has an older ALTDATE, or names a namelist that no file defines.
     """
     key = ("qmgr", states[0].qmgr)
-    files = [state for state in states if key in state.objects]
+    files = files_with(states, key)
     for state in files[1:]:
         old = files[0].objects[key]
         new = state.objects[key]
@@ -349,8 +350,6 @@ def _visible_topics(states: Sequence[FileState], namelists: dict[str, list[str]]
     """
     # The first state holds the cluster topics from all queue managers' files, by cluster and name.
     topics = states[0].cluster_topics
-    if not topics:
-        return {}
     clusters = {view.attributes.get("CLUSTER") for state in states for view in state.views}
     for receiver in with_subtype(all_definitions(states), "CLUSRCVR"):
         clusters.add(receiver.attributes.get("CLUSTER"))

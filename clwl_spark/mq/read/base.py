@@ -107,7 +107,7 @@ def restore_definitions(base: Mapping[str, Iterable[Values]], qmgr: str, source:
         declared = OBJECT_TABLES[table]
         # An object has one row for each of its clusters.
         for name, object_rows in group_by(table_rows, itemgetter(declared.name)).items():
-            kept = values.restore_uninterpreted(definition_rows.get((declared.kind, name)))
+            kept = values.restore_uninterpreted(definition_rows.get((declared.kind, name), {}))
             _restore_object(state, table, name, object_rows, kept)
     _restore_memberships(state, rows["cluster_channels"])
     state.authorities.extend(earlier_authorities(base.get(AUTHORITIES_TABLE, ()), qmgr))

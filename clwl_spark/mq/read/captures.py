@@ -37,8 +37,8 @@ from clwl_spark.mq.read.records import (
     SourcedRow,
     UnreadableText,
 )
-from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.text.parsers import DECODER
+from clwl_spark.rows import only_keys
 
 _TABLES: Final = {
     word: table
@@ -295,8 +295,8 @@ def _complete_view_kind(command: re.Match[str]) -> str:
         return PARTIAL_VIEW
     # TYPE(QCLUSTER) is not a filter: it turns DISPLAY QUEUE(*) into DISPLAY QCLUSTER(*). Any other
     # filter or type makes the view partial, and so does DISPLAY QUEUE(*) without a type.
-    types = {filters.pop(key) for key in among(_TYPES, filters)}
-    if filters or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
+    types = set(only_keys(filters, _TYPES).values())
+    if filters.keys() - _TYPES or not types <= {"QCLUSTER"} or (word in _ANY_QUEUES and not types):
         return PARTIAL_VIEW
     return _OBJECTS.get(word, "queue")
 

@@ -126,7 +126,7 @@ def _merge_attributes(old: SourcedRow, row: SourcedRow, rejects: list[Reject]) -
         merged = _fill_nulls(old, row)
         # Values that keep changing, such as a queue's depth, come from the later row.
         counts = without_nulls(only_keys(row.values, columns_with_role(row.table, Role.COUNT)))
-        return replace(merged, values=merged.values | counts) if counts else merged
+        return replace(merged, values=merged.values | counts)
     if old.stamp and row.stamp and old.stamp != row.stamp:
         older, newer = sorted((old, row), key=lambda candidate: candidate.stamp)
         stated = newer.known()

@@ -361,7 +361,7 @@ def _syntax_error_reason(text: str, error: UnexpectedInput) -> str:
     # Masking can change the length, so the position is recalculated in the masked text.
     position = getattr(error, "pos_in_stream", None)
     masked = without_passwords(text)
-    start = len(without_passwords(text[:position])) if isinstance(position, int) else len(masked)
+    start = len(without_passwords(text[:position]))
     near = masked[start:][:30] or masked[-30:]
     return f"not a valid MQSC command near '{near}'"
 

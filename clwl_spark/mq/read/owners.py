@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from itertools import chain, combinations
 from pathlib import PurePath
+from types import MappingProxyType
 from typing import Final
 
 from clwl_spark.errors import first_names
@@ -25,11 +26,13 @@ from clwl_spark.mq.read.records import (
     all_definitions,
     by_name,
     definitions_of,
+    with_attribute,
     with_subtype,
 )
 from clwl_spark.mq.read.texts import FileReading, all_qmgrs, all_states, parse_file
 from clwl_spark.mq.read.uniform import apply_to_members
 from clwl_spark.mq.text.lists import among, only_name, other_than
+from clwl_spark.mq.text.plurals import plural
 from clwl_spark.rows import group_by, only_keys, pick, without_empty, without_keys, without_nulls
 
 _TO: Final = re.compile(
@@ -38,12 +41,13 @@ _TO: Final = re.compile(
 
 
 def confirmed_names(
-    scripts: Mapping[str, FileReading], others: Sequence[FileReading]
+    scripts: Mapping[str, FileReading], readings: Sequence[FileReading]
 ) -> dict[str, str]:
     """Return the queue manager of each script that is evidently named after one, by file.
 
-    `scripts` are the files that name no queue manager, and `others` are the remaining files.
+    `scripts` are the files that name no queue manager, and `readings` are all files.
     """
+    others = [reading for reading in readings if reading.source not in scripts]
     objects = _all_objects([*scripts.values(), *others])
     # An RQMNAME that is also the name of a QREMOTE is an alias, and not a real queue manager.
     known = (_values_of(objects, "RQMNAME") - _names_of_type(objects, "QREMOTE")) | all_qmgrs(
@@ -75,7 +79,7 @@ def confirmed_names(
             if definition.subtype == "CLUSRCVR" or channel_ends[definition.name] > 1
         )
         # A script named after the destination of its remote queues is not the destination's.
-        remote_queues = [definition for definition in defined if definition.attributes.get("RNAME")]
+        remote_queues = with_attribute(defined, "RNAME")
         referenced = known - _values_of(remote_queues, "RQMNAME")
         is_member_name = are_all_members and path.stem.isupper()
         for name in (path.stem, path.stem.upper()):
@@ -228,7 +232,7 @@ class Owners:
         self,
         observer: str | None,
         members: Mapping[str, str],
-        known: Mapping[str, Owner] | None = None,
+        known: Mapping[str, Owner] = MappingProxyType({}),
     ) -> "Owners":
         """Work out the queue managers of the scripts that name none, and parse those again.
 
@@ -242,13 +246,11 @@ class Owners:
             self._assign_owners(self._owners_by_resources())
         # This step also collects notes on which shared scripts were applied to which members.
         self.readings, self.member_notes = apply_to_members(self.readings, observer, members)
-        if known:
-            self._assign_owners(pick(known, among(self._nameless_scripts(), known)))
+        self._assign_owners(pick(known, among(self._nameless_scripts(), known)))
         scripts = self._nameless_scripts()
         # A file's name counts only if there are other files to compare it with.
         if scripts and len(self.readings) > 1:
-            others = [reading for reading in self.readings if reading.source not in scripts]
-            names = confirmed_names(scripts, others)
+            names = confirmed_names(scripts, self.readings)
             self._assign_owners(
                 {source: Owner((qmgr,), OwnerEvidence.FILE_NAME) for source, qmgr in names.items()}
             )
@@ -288,7 +290,7 @@ class Owners:
             else:
                 notes.append(
                     f"the MQSC in {first_names(sources)} was applied to {' and '.join(qmgrs)}, "
-                    f"{'each of which' if len(qmgrs) > 1 else 'which'} {evidence.value}"
+                    f"{plural(len(qmgrs), 'which', 'each of which')} {evidence.value}"
                 )
         if from_file_names:
             notes.append(
@@ -517,7 +519,7 @@ class Owners:
         """
         # A queue manager does not send to itself through a transmission queue.
         objects = _all_objects(scripts.values())
-        via_xmitq = (definition for definition in objects if definition.attributes.get("XMITQ"))
+        via_xmitq = with_attribute(objects, "XMITQ")
         if name in _addressed_qmgrs(via_xmitq) or name in by_name(filter(_is_xmitq, objects)):
             return False
         if by_path:
@@ -701,9 +703,7 @@ def observer_notes(readings: Sequence[FileReading], observer: str | None) -> lis
     unnamed_scripts = {
         reading.source: reading for reading in readings if reading.script and not reading.is_named
     }
-    names = confirmed_names(
-        unnamed_scripts, [reading for reading in readings if reading.source not in unnamed_scripts]
-    )
+    names = confirmed_names(unnamed_scripts, readings)
     qmgrs = [*dict.fromkeys(names.values())]
     note = (
         f"all scripts were applied to {observer}, but they seem to be for {first_names(qmgrs)}. "

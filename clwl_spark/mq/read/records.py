@@ -351,6 +351,11 @@ class FileState:
     cluster_topics: dict[Key, str] = field(default_factory=dict)
 
 
+def files_with(states: Iterable[FileState], key: Key) -> list[FileState]:
+    """Return the files that have an object, in order."""
+    return [state for state in states if key in state.objects]
+
+
 def all_definitions(states: Iterable[FileState]) -> list[Definition]:
     return [definition for state in states for definition in state.objects.values()]
 
@@ -361,6 +366,11 @@ def definitions_of(states: Iterable[FileState], kind: str) -> list[Definition]:
 
 def with_subtype(definitions: Iterable[Definition], *subtypes: str) -> list[Definition]:
     return [definition for definition in definitions if definition.subtype in subtypes]
+
+
+def with_attribute(definitions: Iterable[Definition], keyword: str) -> list[Definition]:
+    """Select the definitions in which an attribute is not blank."""
+    return [definition for definition in definitions if definition.attributes.get(keyword)]
 
 
 def by_name(definitions: Iterable[Definition]) -> dict[str, Definition]:

@@ -8,7 +8,7 @@ queues, channels and queue managers.
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, cast
 
@@ -156,7 +156,10 @@ def resource_objects(
         fields = dict(_flatten(json_object(instance)))
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
-        status = {key: attributes.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
+        status = {
+            "CHANNEL": attributes.get("CHANNEL", ""),
+            "CHLTYPE": attributes.get("CHLTYPE", ""),
+        }
         status |= {"STATUS": str(state).upper(), "RQMNAME": str(partner).strip()}
         yield DisplayObject(line, "status", status)
 
@@ -234,8 +237,6 @@ def split_json_items(text: str) -> list[JsonItem]:
     that follows.
     """
     items, broken_at = _decode_until_broken(text)
-    if broken_at == len(text):
-        return items
     starts = [match.start() for match in DOCUMENT_START.finditer(text, broken_at + 1)]
     for start, stop in pairwise([broken_at, *starts, len(text)]):
         part = text[start:stop]
@@ -414,8 +415,7 @@ def read_rest_json(text: str) -> list[Event] | None:
     # Text that is broken from the start, and has no list of MQ's, is probably not JSON at all.
     if not items or (isinstance(items[0].item, UnreadableText) and not items[0].of):
         return None
-    lines = LineNumbers(text)
-    events = [event for item in items for event in _item_events(item, lines.at(item.offset))]
+    events = list(_item_events(items, text))
     # A list such as "commandResponse" proves that this is MQ's JSON. Without one, at least one item
     # must have been understood.
     is_understood = len(of_type(events, UnreadableText)) < len(events)
@@ -438,11 +438,8 @@ def read_embedded_response(lines: Sequence[str], index: int) -> tuple[list[Event
     # Accept a command's reply, or an error of the REST API itself, whose IDs start with MQWB.
     if not isinstance(document.get("commandResponse"), list) and "MQWB" not in text:
         return None
-    line_numbers = LineNumbers(text)
-    events: list[Event] = []
-    for item in document_items(text, 0, stop, document):
-        events.extend(_item_events(item, index + line_numbers.at(item.offset)))
-    return events, end
+    items = document_items(text, 0, stop, document)
+    return list(_item_events(items, text, lines_before=index)), end
 
 
 def _end_of_response(lines: Sequence[str], index: int) -> int:
@@ -460,12 +457,14 @@ def _end_of_response(lines: Sequence[str], index: int) -> int:
     return len(lines)
 
 
-def _item_events(located: JsonItem, line: int) -> Iterator[Event]:
-    item = located.item
-    if isinstance(item, UnreadableText):
-        yield UnreadableText(line, item.text, item.reason)
-    elif isinstance(item, dict):
-        yield from _object_events(item, located.of, line)
+def _item_events(items: Iterable[JsonItem], text: str, lines_before: int = 0) -> Iterator[Event]:
+    line_numbers = LineNumbers(text)
+    for offset, list_name, item in items:
+        line = lines_before + line_numbers.at(offset)
+        if isinstance(item, UnreadableText):
+            yield UnreadableText(line, item.text, item.reason)
+        elif isinstance(item, dict):
+            yield from _object_events(item, list_name, line)
 
 
 def _object_events(item: dict[str, Any], list_name: str, line: int) -> Iterator[Event]:

@@ -193,24 +193,19 @@ def reject_unknown_lines(events: Sequence[Event], source: str) -> list[Reject]:
     reject, for the line that looks most like MQSC.
     """
     other_lines = of_type(events, OtherLine)
+    strays = [event for event in other_lines if _stray_line_reason(event.text)]
     if not any(map(_is_mq_content, events)):
-        most_like_mqsc = [
-            event for event in other_lines if _stray_line_reason(event.text)
-        ] or other_lines
+        most_like_mqsc = strays or other_lines
         reason = "not an MQSC command; expected an MQSC script, a dump, DISPLAY output or REST JSON"
         # A command with other text around it has a more specific reason, so that is tried first.
         return reject_unread_lines(events, source)[:1] or [
             _line_reject(source, event, reason)
-            if _stray_line_reason(event.text) or _MQ_MESSAGE.search(event.text)
+            if strays or _MQ_MESSAGE.search(event.text)
             # Any file can end up among the dumps, such as an export of payments.
             else Reject(source, event.line, hash_of_record(event.text), reason)
             for event in most_like_mqsc[:1]
         ]
-    return [
-        _line_reject(source, event, reason)
-        for event in other_lines
-        if (reason := _stray_line_reason(event.text))
-    ]
+    return [_line_reject(source, event, _stray_line_reason(event.text)) for event in strays]
 
 
 def reject_unread_lines(events: Sequence[Event], source: str) -> list[Reject]:

@@ -60,9 +60,8 @@ def parse_authority_command(script: ScriptCommand) -> list[AuthorityChange]:
     _check_allowed(objtype, _OBJECT_TYPES, "OBJTYPE")
     # The verb is either SET, or DELETE in one of its spellings.
     is_delete = not script.verb.startswith("SET")
-    added, removed = (
-        _parse_authorities(objtype, raw.get(keyword, "")) for keyword in ("AUTHADD", "AUTHRMV")
-    )
+    added = _parse_authorities(objtype, raw.get("AUTHADD", ""))
+    removed = _parse_authorities(objtype, raw.get("AUTHRMV", ""))
     for word in sorted(added | removed):
         _check_allowed(word, _AUTHORITIES, "authority")
     return [
@@ -373,10 +372,8 @@ def _apply_rule_change(change: RuleChange, old: RuleChange | None) -> RuleChange
     if list_keyword is None:
         # Any other action is REMOVE, which gives None.
         return {"ADD": old or change, "REPLACE": change}.get(change.action)
-    existing, supplied = (
-        {*unquote_list(rule.values.get(list_keyword, ""))} if rule else set()
-        for rule in (old, change)
-    )
+    existing = {*unquote_list(old.values.get(list_keyword, ""))} if old else set()
+    supplied = {*unquote_list(change.values.get(list_keyword, ""))}
     by_action = {"ADD": existing | supplied, "REPLACE": supplied, "REMOVE": existing - supplied}
     entries = by_action[change.action]
     # A REMOVE changes only the list, so the rule keeps its other attributes, such as WARN.

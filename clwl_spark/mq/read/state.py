@@ -50,6 +50,7 @@ from clwl_spark.mq.read.records import (
     ScriptCommand,
     SkippedOutput,
     StatementError,
+    files_with,
     format_attributes,
     of_type,
 )
@@ -172,7 +173,7 @@ def _alter_earlier_system_objects(
     """
     implied = [key for key, definition in state.objects.items() if definition.implied]
     for kind, name in implied:
-        owners = [earlier for earlier in before if (kind, name) in earlier.objects]
+        owners = files_with(before, (kind, name))
         if not owners:
             continue
         altered = state.objects.pop((kind, name))
@@ -199,7 +200,7 @@ def _apply_deferred(
     _check_namelist(command, defined, state.qmgr)
     like = command.attributes.get("LIKE", "")
     key = (command.kind, like or command.name)
-    owners = [other for other in before if key in other.objects]
+    owners = files_with(before, key)
     if key in state.pending and key in state.objects:  # A deferred DEFINE in this file created it.
         owners.append(state)
     if command.verb == "DEFINE":
@@ -371,9 +372,8 @@ def _is_master(one: Definition, other: Definition) -> bool:
     A definition with QSGDISP(GROUP) is only the master from which each queue manager makes its own
     copy. Applications use the copy.
     """
-    disposition, other_disposition = (
-        part.attributes.get("QSGDISP", "QMGR").upper() for part in (one, other)
-    )
+    disposition = one.attributes.get("QSGDISP", "QMGR").upper()
+    other_disposition = other.attributes.get("QSGDISP", "QMGR").upper()
     return disposition == "GROUP" and other_disposition != "GROUP"
 
 
@@ -633,7 +633,7 @@ def _apply_or_record(state: FileState, script: ScriptCommand, *, dump: bool) -> 
         state.actions.append(script)
     elif script.verb in ("DIS", "DISPLAY"):
         state.listed.update(listed_queue_types(script.text))
-    elif " ".join(verb_and_object_type(script.text)) not in OPERATING:
+    else:
         apply_command(state, script, dump=dump)
 
 

@@ -121,6 +121,11 @@ class _Cluster:
         return [file for file in self.scripts if not file.owner and self.members]
 
     @property
+    def names(self) -> list[str]:
+        """The clusters in all AutoCluster stanzas, sorted."""
+        return sorted({file.ini.cluster for file in self.files} - {""})
+
+    @property
     def repositories(self) -> list[str]:
         return [name for file in self.inis for name in file.ini.repositories]
 
@@ -150,7 +155,7 @@ def read_for_members(
     )
     _assign_members(cluster, observer)
     shared = cluster.shared_scripts
-    clusters = sorted({file.ini.cluster for file in cluster.files} - {""})
+    clusters = cluster.names
     common = [*shared, *(file for file in cluster.files if file.ini.cluster and not file.owner)]
     if len(clusters) > 1 and common:
         raise IngestError(
@@ -321,11 +326,10 @@ def _build_member(
     Also return the file to which the member's implied ALTER QMGR is attributed: the one with the
     AutoCluster stanza, or else its first script.
     """
-    stanza_files = [file for file in cluster.files if file.ini.cluster]
     candidates = [*cluster.inis_of(name), *cluster.inis_of("")]
     # Failing that, it uses another member's, if all of them are in one cluster.
-    if len({file.ini.cluster for file in stanza_files}) == 1:
-        candidates += stanza_files
+    if len(cluster.names) == 1:
+        candidates += cluster.inis
     stanza_file = next((file for file in candidates if file.ini.cluster), None)
     inserts = {variable for script in scripts for variable in script.inserts}
     if stanza_file:

@@ -386,14 +386,14 @@ def _serialise_kept(
     return attributes_json(kept), shows_all
 
 
-def restore_uninterpreted(row: Mapping[str, object] | None) -> Attributes:
+def restore_uninterpreted(row: Mapping[str, object]) -> Attributes:
     """Decode the extra MQSC attributes, such as DESCR, stored as JSON in a `definitions` row.
 
-    The result is marked as incomplete if the row is None or only partial.
+    The result is marked as incomplete if the row is empty or only partial.
     """
-    kept = json.loads(str(row["attributes"] or "{}")) if row else {}
+    kept = json.loads(str(row.get("attributes") or "{}"))
     attributes = {PREFIX + keyword: _FROM_JSON.get(value, value) for keyword, value in kept.items()}
-    return attributes if row and row["whole"] else {**attributes, INCOMPLETE: ""}
+    return attributes if row.get("whole") else {**attributes, INCOMPLETE: ""}
 
 
 def overlay_definition_rows(

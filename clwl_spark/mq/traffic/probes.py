@@ -129,21 +129,20 @@ def _route_record(operation: Operation, later: Iterator[Operation]) -> Record:
         "xmitq": None,
     }
     if operation.remote_qmgr not in ("", operation.qmgr):
-        send = _next_send(operation, later)
         put["resolved_object"] = operation.remote_queue or None
-        put["channel"] = send.channel or None if send else None
+        put["channel"] = _sending_channel(operation, later)
         # For a put to a remote queue, MQ reports the transmission queue as the resolved queue.
         put["xmitq"] = operation.resolved or None
     return Record("observed_routes", put, KIND)
 
 
-def _next_send(operation: Operation, later: Iterator[Operation]) -> Operation | None:
-    """Return the channel SEND that follows a trace-route put before the next put, or None."""
+def _sending_channel(operation: Operation, later: Iterator[Operation]) -> str | None:
+    """Return the channel whose SEND follows a trace-route put before the next put, or None."""
     for following in later:
         if following.kind in _PUT:
             return None
         if following.kind == "SEND" and (not following.qmgr or following.qmgr == operation.qmgr):
-            return following
+            return following.channel or None
     return None
 
 
