@@ -16,8 +16,7 @@ from numbers import Integral
 from typing import Any, Final
 
 from clwl_spark.mq import vocabulary as v
-from clwl_spark.mq.text.lists import other_than
-from clwl_spark.mq.text.matches import trimmed_items
+from clwl_spark.mq.text.lists import other_than, trimmed_items
 
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""

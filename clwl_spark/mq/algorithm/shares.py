@@ -4,7 +4,7 @@ Source: SEMANTICS 5 (rule 15, the choice), P33; CONTRACT, "JSON of a few command
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from math import lcm
@@ -99,18 +99,18 @@ def _stable_recent_routes(routes: Sequence[Route], mruc: int) -> list[int]:
     numbers: Counter[ChannelKey] = Counter()
     factors: Counter[ChannelKey] = Counter()
     kept = _recent_routes(routes, mruc, numbers)
-    channels = _channel_keys(routes, kept)
+    steps = _channel_steps(routes, kept)
     choices_without_change = 0
     for number in range(1, _MAX_CHOICES):
-        if choices_without_change >= 2 * _cycle_length(routes, kept):
+        if choices_without_change >= 2 * _cycle_length(steps.values()):
             break
         chosen = _next_route(routes, kept, numbers, factors)
         numbers[chosen.key] = number
         factors[chosen.key] += chosen.step
         kept = _recent_routes(routes, mruc, numbers)
-        previous_channels = channels
-        channels = _channel_keys(routes, kept)
-        choices_without_change = choices_without_change + 1 if channels == previous_channels else 0
+        channels = steps.keys()
+        steps = _channel_steps(routes, kept)
+        choices_without_change = choices_without_change + 1 if steps.keys() == channels else 0
     return kept
 
 
@@ -126,13 +126,12 @@ def _next_route(
     return min(kept_routes, key=lambda route: numbers[route.key])
 
 
-def _channel_keys(routes: Sequence[Route], kept: Sequence[int]) -> frozenset[ChannelKey]:
-    return frozenset(routes[index].key for index in kept)
+def _channel_steps(routes: Sequence[Route], kept: Sequence[int]) -> dict[ChannelKey, int]:
+    return {routes[index].key: routes[index].step for index in kept}
 
 
-def _cycle_length(routes: Sequence[Route], kept: Sequence[int]) -> int:
-    """Return the number of messages after which weighted balancing over the routes repeats."""
-    steps = {routes[index].key: routes[index].step for index in kept}.values()
+def _cycle_length(steps: Collection[int]) -> int:
+    """Return the number of messages after which weighted balancing over some channels repeats."""
     period = lcm(*steps)
     return sum(period // step for step in steps)
 

@@ -156,10 +156,7 @@ def resource_objects(
         fields = dict(_flatten(json_object(instance)))
         state = fields.get("state", fields.get("general.state", ""))
         partner = fields.get("partner.qmgrName", fields.get("remoteQmgrName", ""))
-        status = {
-            "CHANNEL": attributes.get("CHANNEL", ""),
-            "CHLTYPE": attributes.get("CHLTYPE", ""),
-        }
+        status = {key: attributes.get(key, "") for key in ("CHANNEL", "CHLTYPE")}
         status |= {"STATUS": str(state).upper(), "RQMNAME": str(partner).strip()}
         yield DisplayObject(line, "status", status)
 

@@ -16,14 +16,8 @@ from clwl_spark.mq import syntax
 from clwl_spark.mq.attributes import ATTRIBUTES, KEYWORDS, OBJECT_TABLES, TABLE_OF, Role, Text
 from clwl_spark.mq.passwords import is_secret, without_passwords
 from clwl_spark.mq.read.keywords import EVERY_KEYWORD, STRUCTURAL_KEYWORDS
-from clwl_spark.mq.read.records import (
-    UNIFORM,
-    Attributes,
-    Definition,
-    SourcedRow,
-    StatementError,
-)
-from clwl_spark.mq.text.matches import trimmed_items
+from clwl_spark.mq.read.records import UNIFORM, Attributes, Definition, SourcedRow, StatementError
+from clwl_spark.mq.text.lists import trimmed_items
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_CHARACTER, NAME_LENGTH
 
 BACKLOG: Final = "XQMSGSA"

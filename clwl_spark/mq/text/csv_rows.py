@@ -16,7 +16,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.csv
 
-from clwl_spark.mq.text.matches import trimmed_items
+from clwl_spark.mq.text.lists import trimmed_items
 from clwl_spark.mq.text.plurals import counted
 
 HEADER_BYTES: Final = 1 << 20

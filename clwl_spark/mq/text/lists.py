@@ -23,6 +23,12 @@ def other_than(names: Iterable[str], *excluded: str | None) -> list[str]:
     return [name for name in names if name not in excluded]
 
 
+def trimmed_items(items: Iterable[object], padding: str | None = None) -> list[str]:
+    """Return a list's items as text without white space or other `padding`, except blank ones."""
+    texts = (str(item).strip(padding) for item in items)
+    return list(filter(None, texts))
+
+
 def only_name(names: Collection[str]) -> str:
     """Return the name if there is exactly one, and else ''."""
     return min(names) if len(names) == 1 else ""

@@ -1,7 +1,7 @@
 """Take parts out of a text. A part that is missing is blank, or is left out."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 
 def first_group(match: re.Match[str] | None) -> str:
@@ -15,9 +15,3 @@ def search_each(patterns: Mapping[str, re.Pattern[str]], text: str) -> dict[str,
 
 def first_word(text: str) -> str:
     return next(iter(text.split(maxsplit=1)), "")
-
-
-def trimmed_items(items: Iterable[object], padding: str | None = None) -> list[str]:
-    """Return a list's items as text without white space or other `padding`, except blank ones."""
-    texts = (str(item).strip(padding) for item in items)
-    return list(filter(None, texts))

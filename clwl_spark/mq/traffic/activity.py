@@ -75,18 +75,12 @@ _OTHER_NAMES: Final[Mapping[str, str]] = {
     "applicationtid": "threadid",
 }
 _KINDS: Final[Mapping[object, OperationKind]] = {
-    name: kind
-    for kind, number in (
-        (OperationKind.OPEN, 6),
-        (OperationKind.CLOSE, 7),
-        (OperationKind.PUT1, 8),
-        (OperationKind.PUT, 9),
-    )
-    for name in (kind.name.title(), f"MQXF_{kind.name}", f"MQ{kind.name}", number, str(number))
-}
-_ENDS_OF_WORK: Final[Mapping[object, OperationKind]] = {
     spelling: kind
     for kind, names in (
+        (OperationKind.OPEN, {"OPEN": 6}),
+        (OperationKind.CLOSE, {"CLOSE": 7}),
+        (OperationKind.PUT1, {"PUT1": 8}),
+        (OperationKind.PUT, {"PUT": 9}),
         (OperationKind.BACK, {"BACK": 16, "XAROLLBACK": 32}),
         # Another connection can commit an XA transaction, so the start of the next one ends it too.
         (OperationKind.COMMIT, {"CMIT": 15, "DISC": 5, "XACOMMIT": 25, "XASTART": 33}),
@@ -94,6 +88,7 @@ _ENDS_OF_WORK: Final[Mapping[object, OperationKind]] = {
     for name, number in names.items()
     for spelling in (name.title(), f"MQXF_{name}", f"MQ{name}", number, str(number))
 }
+_ENDS_OF_WORK: Final = frozenset({OperationKind.BACK, OperationKind.COMMIT})
 _OTHERS: Final = re.compile(
     r"(?:MQXF_|MQ)?(?:CONNX?|DISC|GET|INQ|SET|BEGIN|CMIT|BACK|STAT|CB|CTL|CALLBACK|SUB|SUBRQ|INIT|"
     r"TERM|DATA_CONV_ON_GET|XA ?\w+|AX ?\w+|[1-5]|[1-4]\d)",
@@ -205,14 +200,13 @@ def _add_calls(calls: list[Any], event_index: int, line: int, operations: Operat
             # Take the name out of the object. `text_field` gives '' if that is not text.
             name = text_field({"": _constant_name(name)}, "")
         kind = _KINDS.get(name)
-        if kind is None:  # It is not an open, a close or a put.
+        if kind is None or kind in _ENDS_OF_WORK:  # It is not an open, a close or a put.
             if _OTHERS.fullmatch(str(name)):
                 # It is counted under one spelling, so that MQXF_GET and Get both give MQGET.
                 bare = str(name).upper().removeprefix("MQXF_").removeprefix("MQ")
                 operations.others[f"MQ{bare}"] += 1
             else:
                 operations.refused.append((line, str(name)[:80], "unknown MQI operation"))
-            kind = _ENDS_OF_WORK.get(name)
         if kind is not None:
             rows.append((kind, event_index, position, *row))
 

@@ -11,21 +11,10 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from clwl_spark.mq.attributes import (
-    ATTRIBUTES,
-    EVENT_FIELDS,
-    OBJECT_TABLES,
-    TABLE_OF,
-    Attribute,
-)
-from clwl_spark.mq.text.matches import trimmed_items
+from clwl_spark.mq.attributes import ATTRIBUTES, EVENT_FIELDS, OBJECT_TABLES, TABLE_OF, Attribute
+from clwl_spark.mq.text.lists import trimmed_items
 from clwl_spark.mq.traffic.activity import normalize_field_name
-from clwl_spark.mq.traffic.records import (
-    Document,
-    RecordError,
-    text_field,
-    whole_number,
-)
+from clwl_spark.mq.traffic.records import Document, RecordError, text_field, whole_number
 
 CREATED: Final = "CREATED"
 CHANGED: Final = "CHANGED"

@@ -16,7 +16,6 @@ from typing import Final
 
 from clwl_spark.mq.read.records import Attributes, DisplayObject, QmgrHint, SessionStart
 from clwl_spark.mq.read.scan import scan_events
-from clwl_spark.mq.text.matches import first_word
 from clwl_spark.mq.text.parsers import json_object, json_objects
 from clwl_spark.mq.traffic.records import (
     MAX_COUNT,
@@ -125,7 +124,7 @@ def metric_items(text: str) -> Items:
         if not sample.strip() or sample.startswith("#"):
             continue
         before_labels, _, _ = sample.partition("{")
-        name = first_word(before_labels)
+        name = next(iter(before_labels.split(maxsplit=1)), "")
         if not (name in STATUS_METRICS or _NAME.fullmatch(name)):
             has_other_metrics = True
             continue

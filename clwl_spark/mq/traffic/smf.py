@@ -88,11 +88,8 @@ _SIGNS: Final = {"WQ": "putcount", "QCST": "msgallcount"}
 
 
 def _parse_structure(cells: Cells, structure: str) -> Record | SkippedRecord:
-    if structure == "WQ":
-        return _queue_puts(cells)
-    if structure == "QCST":
-        return _channel_messages(cells)
-    return SkippedRecord(f"SMF 116 {structure}")
+    read = {"WQ": _queue_puts, "QCST": _channel_messages}.get(structure)
+    return read(cells) if read else SkippedRecord(f"SMF 116 {structure}")
 
 
 def _queue_puts(cells: Cells) -> Record | SkippedRecord:

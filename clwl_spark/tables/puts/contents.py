@@ -12,9 +12,7 @@ from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import OPERATION
-from clwl_spark.tables.puts.cells import (
-    convert_column,
-)
+from clwl_spark.tables.puts.cells import convert_column
 from clwl_spark.tables.puts.mapping import (
     PUT_DATE,
     TOPIC_STRING,
@@ -23,11 +21,7 @@ from clwl_spark.tables.puts.mapping import (
     rival_fields,
     suggested_column,
 )
-from clwl_spark.tables.puts.timestamps import (
-    DATE_AND_TIME,
-    DAY_FRACTION,
-    TIME_OF_DAY,
-)
+from clwl_spark.tables.puts.timestamps import DATE_AND_TIME, DAY_FRACTION, TIME_OF_DAY
 from clwl_spark.tables.puts.values import (
     are_calls,
     cells_as_text,

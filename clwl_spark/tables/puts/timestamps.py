@@ -36,10 +36,7 @@ from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, SECOND
 NUMERIC_DATE: Final = r"^\D*(?P<date>\d{1,2}[./-]\d{1,2}[./-](?:\d{4}|\d\d))(?:\D|$)"
 """Finds a date whose order of day, month and year has to be decided. Arrow runs it too."""
 _NUMERIC: Final = re.compile(r"(\d{1,2})[./-](\d{1,2})[./-](\d{4}|\d\d)", re.ASCII)
-_YEAR_FIRST: Final = re.compile(
-    r"(\d{4})[./-](\d\d?)[./-](\d\d?)|(\d{4})(\d\d)(\d\d)",
-    re.ASCII,
-)
+_YEAR_FIRST: Final = re.compile(r"(\d{4})[./-](\d\d?)[./-](\d\d?)|(\d{4})(\d\d)(\d\d)", re.ASCII)
 _WEEKDAY: Final = re.compile(r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*[ ,.]*", re.IGNORECASE)
 _MONTH_NAME: Final = re.compile("jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec", re.IGNORECASE)
 _LONGEST: Final = 40

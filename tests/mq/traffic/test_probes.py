@@ -60,7 +60,7 @@ def test_a_put_takes_no_send_of_another_probe_or_queue_manager(later, channel):
 def test_a_probe_does_not_copy_the_operations_of_all_later_ones(monkeypatch):
     copied = []
     monkeypatch.setattr(
-        probes, "_next_send", lambda _, later: copied.append(isinstance(later, list))
+        probes, "_sending_channel", lambda _, later: copied.append(isinstance(later, list))
     )
     routes([put("QM1", "QM2"), send("QM1", "TO.QM2")] * 2)
     assert copied == [False, False]
