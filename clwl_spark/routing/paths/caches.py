@@ -35,7 +35,7 @@ from clwl_spark.tables import CAPTURES, DEFINITIONS, TABLES
 from clwl_spark.tables import columns as c
 
 STALE_CACHE: Final = "STALE_CACHE"
-_DISPLAYED_BY: Final = {"queue": "QCLUSTER", "channel": "CLUSQMGR", "topic": "TCLUSTER"}
+DISPLAYED_BY: Final = {"queue": "QCLUSTER", "channel": "CLUSQMGR", "topic": "TCLUSTER"}
 _AT_OWN_QUEUE: Final = (
     FailedStep.LOCAL_QUEUE,
     FailedStep.ALIAS,
@@ -118,7 +118,7 @@ class StaleRecord:
     @property
     def confirm(self) -> str:
         name = self.host if self.kind == "channel" else self.name
-        return f"{commands.display(_DISPLAYED_BY[self.kind], name, 'ALL')} on {self.holder}"
+        return f"{commands.display(DISPLAYED_BY[self.kind], name, 'ALL')} on {self.holder}"
 
     @property
     def fix(self) -> str:
@@ -239,14 +239,15 @@ def stale_inhibition(put: PlannedPut, step: str, name: str) -> StaleRecord | Non
     column = c.PUB_ENABLED if put.is_publication else c.PUT_ENABLED
     if step == FailedStep.CHOICE and put.reason == Reason.CLUSTER_PUT_INHIBITED:
         hosts = {row[c.DEST_QMGR] for row in put.candidates if not row[c.PUT_ENABLED]}
-        records = _outdated_inhibitions(put, chosen_name(put.plan), column)
-        return next((record for record in records if record.host in hosts), None)
-    if step in _AT_OWN_QUEUE and put.reason == Reason.PUT_INHIBITED:
-        records = _outdated_inhibitions(put, name, column)
-        return next((record for record in records if record.host == put.qmgr), None)
-    if step == FailedStep.TOPIC:
+        name = chosen_name(put.plan)
+    elif step in _AT_OWN_QUEUE and put.reason == Reason.PUT_INHIBITED:
+        hosts = {put.qmgr}
+    elif step == FailedStep.TOPIC:
         return next(_outdated_inhibitions(put, name, c.PUB_ENABLED), None)
-    return None
+    else:
+        return None
+    records = _outdated_inhibitions(put, name, column)
+    return next((record for record in records if record.host in hosts), None)
 
 
 def _outdated_inhibitions(put: PlannedPut, name: str, column: str) -> Iterator[StaleRecord]:

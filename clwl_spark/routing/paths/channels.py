@@ -32,6 +32,7 @@ from clwl_spark.routing.paths.model import (
     Put,
     refused_ending,
     unknown_ending,
+    without_causes,
 )
 from clwl_spark.routing.paths.network import Network, cached_per_network, capture_advice
 from clwl_spark.routing.paths.put_plans import alter_queue
@@ -183,9 +184,7 @@ def _check_cluster_channel(network: Network, link: Link, status: str) -> Channel
         is_outdated = status == "RETRYING" or not record.is_newer
         if is_of_channel and record.affects_connecting and is_outdated:
             # The sender connects as its cache says, so the defined address does not matter.
-            others = [
-                obstacle for obstacle in check.obstacles if obstacle.cause not in ADDRESS_CAUSES
-            ]
+            others = without_causes(check.obstacles, *ADDRESS_CAUSES)
             check = check._replace(obstacles=[*others, record.obstacle])
     return check
 
@@ -374,7 +373,7 @@ def _why_down(network: Network, link: Link, state: _ChannelState) -> Obstacle | 
         obstacles += can_start(network, Connection(link.qmgr, link.channel, link.dest)).obstacles
     obstacles = [obstacle for obstacle in obstacles if not obstacle.is_gap]
 
-    faults = [obstacle for obstacle in obstacles if obstacle.cause != "CHANNEL_DOWN"]
+    faults = without_causes(obstacles, "CHANNEL_DOWN")
     for fault in faults:
         if fault.is_established(is_retrying=is_retrying):
             return fault

@@ -1,7 +1,7 @@
 """Compare flows before and after a change. Only new harm counts; old problems are listed apart."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
 from operator import attrgetter
@@ -10,7 +10,7 @@ from typing import Final
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Disposition, FailedStep
 from clwl_spark.routing.paths.flows import Endings, Flow, share_with
-from clwl_spark.routing.paths.model import Ending, Put, sum_shares
+from clwl_spark.routing.paths.model import Ending, Put, harmful
 from clwl_spark.routing.paths.subscriptions import Subscription
 from clwl_spark.routing.paths.verdicts import (
     Assessment,
@@ -18,7 +18,7 @@ from clwl_spark.routing.paths.verdicts import (
     describe_assumptions,
     describe_unread,
 )
-from clwl_spark.rows import Row, json_list, without_keys
+from clwl_spark.rows import Row, json_list, sum_by, without_keys
 from clwl_spark.tables import columns as c
 
 SHARE_TOLERANCE: Final = 1e-9
@@ -91,14 +91,14 @@ class FlowChange:
         failures: dict[Ending, float] = {}
         for old, new in self._ending_pairs:
             if self._is_worse(old, new):
-                failures |= _harmful(_gains(old, new))
+                failures |= harmful(_gains(old, new))
         lost_copies = self._lost_subscriber_copies(has_failures=bool(failures))
         if not failures:
             lost_copies |= self._lost_stream_copies()
         return failures | lost_copies
 
     def _is_worse(self, old: Endings, new: Endings) -> bool:
-        fails_more = sum(_harmful(new).values()) > sum(_harmful(old).values()) + SHARE_TOLERANCE
+        fails_more = sum(harmful(new).values()) > sum(harmful(old).values()) + SHARE_TOLERANCE
         blocking = Disposition.BLOCKING
         blocks_more = share_with(new, blocking) > share_with(old, blocking) + SHARE_TOLERANCE
         # One subscriber's gain does not make up for another's loss.
@@ -159,7 +159,7 @@ class FlowChange:
     @property
     def old_problems(self) -> dict[Ending, float]:
         """The put's delivery failures that remain after the change, but are not caused by it."""
-        return without_keys(_harmful(self.after.problems), self.new_harm)
+        return without_keys(harmful(self.after.problems), self.new_harm)
 
     @property
     def repaired(self) -> dict[Ending, float]:
@@ -170,7 +170,7 @@ class FlowChange:
         new = self.after.endings
         if _readable_share(new) < _readable_share(old) + SHARE_TOLERANCE:
             return {}  # No more messages arrive, so they only fail differently.
-        return _harmful(_losses(old, new))
+        return harmful(_losses(old, new))
 
     @property
     def newly_unread(self) -> dict[Ending, float]:
@@ -196,15 +196,8 @@ def _no_copy(earlier: Ending, cause: str, fix: str) -> Ending:
     qmgr = earlier.qmgr
     queue = earlier.queue
     text = f"{queue or 'a subscriber'} on {qmgr} no longer gets a copy"
-    return Ending(
-        Disposition.NO_SUBSCRIBER,
-        qmgr,
-        queue,
-        cause=cause,
-        object=queue,
-        owner=qmgr,
-        diagnosis=(text, fix),
-    )
+    ending = Ending.caused_on(qmgr, Disposition.NO_SUBSCRIBER, cause, queue, (text, fix))
+    return replace(ending, queue=queue)
 
 
 def _path_key(flow: Flow) -> list[object]:
@@ -224,10 +217,6 @@ def _gains(old: Endings, new: Endings) -> dict[Ending, float]:
 
 def _losses(old: Endings, new: Endings) -> dict[Ending, float]:
     return _gains(new, old)
-
-
-def _harmful(endings: Endings) -> dict[Ending, float]:
-    return {ending: share for ending, share in endings.items() if ending.is_harm}
 
 
 def _readable_share(endings: Endings) -> float:
@@ -278,6 +267,14 @@ class FlowComparison:
     changes: Sequence[FlowChange]
     all_matter: bool = False
 
+    @property
+    def before(self) -> list[Flow]:
+        return [change.before for change in self.changes]
+
+    @property
+    def after(self) -> list[Flow]:
+        return [change.after for change in self.changes]
+
     @cached_property
     def new_harm(self) -> list[EndingImpact]:
         return impacts_by_ending(self.changes, lambda change: change.new_harm)
@@ -316,13 +313,12 @@ class FlowComparison:
             text += f"; {counted(count, 'earlier problem remains', 'earlier problems remain')}"
         # A simulated STOP CHANNEL adds one status, which says nothing about the other channels.
         # So the assumptions from before the change count too.
-        flows = (flow for change in self.changes for flow in (change.before, change.after))
-        return Assessment(Verdict.OK, f"{text}.", describe_assumptions(flows))
+        return Assessment(Verdict.OK, f"{text}.", describe_assumptions(self.before + self.after))
 
     def totals(self) -> dict[Disposition, tuple[float, float]]:
         """Count the messages delivered, refused and so on, as (before, after) the change."""
         before, after = (
-            sum_shares(
+            sum_by(
                 (ending.disposition, share * change.messages)
                 for change in self.changes
                 for ending, share in side(change).endings.items()

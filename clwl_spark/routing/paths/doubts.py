@@ -10,7 +10,7 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType
-from clwl_spark.routing.paths.caches import STALE_CACHE, StaleRecord, deleted_objects
+from clwl_spark.routing.paths.caches import DISPLAYED_BY, STALE_CACHE, StaleRecord, deleted_objects
 from clwl_spark.routing.paths.failed_puts import not_ingested_ending
 from clwl_spark.routing.paths.model import Ending, Hop, unknown_ending
 from clwl_spark.routing.paths.network import Network, capture_advice
@@ -97,8 +97,7 @@ def _stale_cache_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
                 f"full repository {record.holder} still lists {record.name} on {record.host}, "
                 "which does not define it"
             )
-            keyword = "QCLUSTER" if record.kind == "queue" else "TCLUSTER"
-            display = commands.display(keyword, "*", "ALL")
+            display = commands.display(DISPLAYED_BY[record.kind], "*", "ALL")
             capture = (
                 f"ingest a new {display} from {record.holder}, and a new dump of {record.host}"
             )

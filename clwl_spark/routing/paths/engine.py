@@ -25,13 +25,13 @@ from clwl_spark.routing.paths.flow_hops import FlowHop, evaluate_hop, publicatio
 from clwl_spark.routing.paths.flows import Flow, build_flow
 from clwl_spark.routing.paths.hops import build_hop
 from clwl_spark.routing.paths.later_hops import with_later_hops
-from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Hop, Put, sum_shares
+from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Hop, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests, topic_string
 from clwl_spark.routing.paths.queues import channel_fallback
 from clwl_spark.routing.paths.subscriptions import Arrival, Subscription, find_subscribers
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import pick
+from clwl_spark.rows import pick, sum_by
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import keep_lazy
 from clwl_spark.tables import SUBSCRIPTIONS
@@ -150,7 +150,7 @@ class Paths:
         if not qmgr and alias.get(c.QTYPE) == QueueType.QREMOTE and alias[c.RNAME]:
             queue = alias[c.RNAME]
             qmgr = alias[c.RQMNAME]
-        return sum_shares(
+        return sum_by(
             (Put(ending.qmgr, queue, qmgr or flow.put.qmgr), share)
             for ending, share in flow.eventual.items()
             if ending.has_arrived

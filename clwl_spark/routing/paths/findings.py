@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import sum_by
@@ -286,14 +287,18 @@ class Finding:
         return () if self.impact.verdict == Verdict.OK else (self.key,)
 
     @property
+    def _ending_or_blank(self) -> Ending:
+        return self.ending or Ending(Disposition.UNKNOWN, qmgr="")
+
+    @property
     def reason(self) -> int:
         """The MQRC of the put that fails, or 0."""
-        return self.ending.reason if self.ending else 0
+        return self._ending_or_blank.reason
 
     @property
     def consequence(self) -> str:
         """What a channel does with the failed message; '' if an application made the put."""
-        return self.ending.consequence if self.ending else ""
+        return self._ending_or_blank.consequence
 
     @property
     def advice(self) -> list[str]:
@@ -364,12 +369,12 @@ class Finding:
             "may_be_deliberate": self.may_be_deliberate,
             "retry": self.retry,
             "messages": self.messages,
-            "root_causes": [cause._asdict() for cause in sorted(self.root_causes)],
+            "root_causes": _as_dicts(sorted(self.root_causes)),
             "applications": list(self.applications[:MAX_LISTED]),
             "flow_count": len(self.flows),
             "counts": self.counts,
-            "flows": [flow._asdict() for flow in self.flows[:MAX_LISTED]],
-            "evidence": [passage._asdict() for passage in self.evidence[:MAX_LISTED]],
+            "flows": _as_dicts(self.flows[:MAX_LISTED]),
+            "evidence": _as_dicts(self.evidence[:MAX_LISTED]),
         }
 
     def to_put_json(self) -> dict[str, Any]:
@@ -377,14 +382,14 @@ class Finding:
 
         Its keys are `PUT_CAUSE_KEYS`.
         """
-        dead_letter_queue = self.ending.queue if self.ending else ""
+        ending = self._ending_or_blank
         return {
             "reason": self.reason,
-            "step": self.ending.cause if self.ending else "",
+            "step": ending.cause,
             "object": self.object,
             "text": self.summary,
             "fix": self.fix,
-            "dead_letter_queue": dead_letter_queue or None,
+            "dead_letter_queue": ending.queue or None,
             "consequence": self.consequence,
             "key": self.key,
         }
@@ -400,16 +405,20 @@ class Finding:
             "text": self.summary,
             "qmgr": self.qmgr,
             "object": self.object,
-            "causes": [cause._asdict() for cause in self.causes],
+            "causes": _as_dicts(self.causes),
             "senders": self.senders,
             "messages": self.messages,
             "counts": self.counts,
             "path": list(self.path),
             "fix": self.fix,
             "confirm": self.confirm,
-            "safe_order": [cause._asdict() for cause in self.safe_order],
+            "safe_order": _as_dicts(self.safe_order),
             "flows": [flow.put.to_json() for flow in self.flows],
         }
+
+
+def _as_dicts(records: Iterable[NamedTuple]) -> list[dict[str, Any]]:
+    return [record._asdict() for record in records]
 
 
 def finding_sort_key(finding: Finding) -> tuple[Any, ...]:

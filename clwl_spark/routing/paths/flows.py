@@ -17,14 +17,13 @@ from clwl_spark.routing.paths.model import (
     fault_key,
     rank_endings,
     refused_ending,
-    sum_shares,
     unknown_ending,
 )
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import topic_string
 from clwl_spark.routing.paths.queues import as_nonpersistent, channel_fallback
 from clwl_spark.routing.paths.visits import SHARE_DECIMALS, Loop, walk_hops
-from clwl_spark.rows import Row, json_list, pick
+from clwl_spark.rows import Row, json_list, pick, sum_by
 
 Endings = Mapping[Ending, float]
 
@@ -188,11 +187,9 @@ def build_flow(
         if loop.is_closed:
             shares.append((_loop_ending(list(reached), loop), loop.share))
 
-    totals = sum_shares(shares)
+    totals = sum_by(shares)
     if put.persistence == Persistence.NO:
-        totals = sum_shares(
-            (as_nonpersistent(network, end), share) for end, share in totals.items()
-        )
+        totals = sum_by((as_nonpersistent(network, end), share) for end, share in totals.items())
     endings = {
         ending: round(share, SHARE_DECIMALS) for ending, share in totals.items() if share > 0
     }
@@ -259,11 +256,4 @@ def _loop_ending(reached: Sequence[Put], loop: Loop) -> Ending:
     round_trip = " > ".join(put.qmgr for put in (*puts, puts[0]))
     text = f"the path {round_trip} has no way out"
     fix = f"correct the definitions that resolve {name} on one of these queue managers"
-    return Ending(
-        Disposition.LOOPING,
-        first.qmgr,
-        cause="LOOP",
-        object=name,
-        owner=first.qmgr,
-        diagnosis=(text, fix),
-    )
+    return Ending.caused_on(first.qmgr, Disposition.LOOPING, "LOOP", name, (text, fix))

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from clwl_spark.mq.algorithm.resolution import Request
@@ -19,9 +19,7 @@ from clwl_spark.mq.vocabulary import (
     Via,
     reason_text,
 )
-from clwl_spark.rows import Row
-
-_Key = TypeVar("_Key")
+from clwl_spark.rows import Row, sum_by
 
 MAX_HOPS: Final = 50
 """How many hops are followed by default."""
@@ -168,7 +166,7 @@ class Hop:
     @property
     def onward(self) -> list[tuple[Put, float]]:
         """The puts that channels make on the next queue managers, each with its message share."""
-        shares = sum_shares((branch.to, branch.share) for branch in self.branches if branch.to)
+        shares = sum_by((branch.to, branch.share) for branch in self.branches if branch.to)
         return list(shares.items())
 
     @property
@@ -297,6 +295,10 @@ class Obstacle:
         return Fault.of(self.cause, self.owner, self.object, self.text)
 
 
+def without_causes(obstacles: Iterable[Obstacle], *causes: str) -> list[Obstacle]:
+    return [obstacle for obstacle in obstacles if obstacle.cause not in causes]
+
+
 class ChannelCheck(NamedTuple):
     """A channel's obstacles, the certain ones first.
 
@@ -361,6 +363,13 @@ class Ending:
     )
     root: Obstacle | None = field(default=None, compare=False, repr=False)
     plan: Row | None = field(default=None, compare=False, repr=False)
+
+    @classmethod
+    def caused_on(
+        cls, qmgr: str, disposition: Disposition, cause: str, name: str, diagnosis: DetailAndFix
+    ) -> "Ending":
+        """Build an ending on the queue manager that also has the object at fault, `name`."""
+        return cls(disposition, qmgr, cause=cause, object=name, owner=qmgr, diagnosis=diagnosis)
 
     @property
     def stored_cause(self) -> StoredCause:
@@ -449,14 +458,7 @@ def unknown_ending(qmgr: str, cause: str, name: str, missing: str, capture: str)
         missing: what the snapshot does not show.
         capture: how to find it out.
     """
-    return Ending(
-        Disposition.UNKNOWN,
-        qmgr,
-        cause=cause,
-        object=name,
-        owner=qmgr,
-        diagnosis=(missing, capture),
-    )
+    return Ending.caused_on(qmgr, Disposition.UNKNOWN, cause, name, (missing, capture))
 
 
 def refused_ending(
@@ -473,12 +475,8 @@ def refused_ending(
     )
 
 
-def sum_shares(shares: Iterable[tuple[_Key, float]]) -> dict[_Key, float]:
-    """Add up the shares, or the numbers of messages, that have the same key."""
-    totals: dict[_Key, float] = {}
-    for key, share in shares:
-        totals[key] = totals.get(key, 0.0) + share
-    return totals
+def harmful(endings: Mapping[Ending, float]) -> dict[Ending, float]:
+    return {ending: share for ending, share in endings.items() if ending.is_harm}
 
 
 def rank_endings(endings: Mapping[Ending, float]) -> list[tuple[Ending, float]]:

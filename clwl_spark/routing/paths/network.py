@@ -230,6 +230,10 @@ class Network:
         """Return a queue's definition; empty if the snapshot has none."""
         return self.row(QUEUES, qmgr, c.QUEUE, name)
 
+    def cluster_members(self, clusters: Iterable[str]) -> set[str]:
+        """Return the queue managers that have a CLUSRCVR in any of some clusters."""
+        return {row[c.QMGR] for row in self.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)}
+
     def channel(self, qmgr: str, name: str) -> Row:
         """Return the definition of a channel of any type; empty if the snapshot has none."""
         if row := self.row(MESSAGE_CHANNELS, qmgr, c.CHANNEL, name):

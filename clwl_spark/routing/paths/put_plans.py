@@ -3,7 +3,7 @@
 Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
@@ -270,6 +270,11 @@ candidate_order: Final = itemgetter(*CANDIDATE_ORDER)
 """The sort key that orders a put's candidate routes, publication copy by copy."""
 
 
+def surviving(candidates: Iterable[Row]) -> list[Row]:
+    """Return the candidates that no rule has eliminated."""
+    return [row for row in candidates if row[c.ELIMINATED_BY] is None]
+
+
 def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
     queues = transmission_queues(sender)
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
@@ -299,8 +304,7 @@ def shares_by_choice(candidates: Sequence[Row], mruc: int) -> dict[int, list[tup
     Eliminated routes are left out. A put to a queue has only one copy.
     """
     shares = {}
-    surviving = (row for row in candidates if row[c.ELIMINATED_BY] is None)
-    for choice, group in groupby(surviving, key=lambda row: row[c.CHOICE]):
+    for choice, group in groupby(surviving(candidates), key=lambda row: row[c.CHOICE]):
         rows = list(group)
         routes = tuple(
             (row[c.DEST_QMGR], row[c.CHANNEL], row[c.IS_LOCAL], row[c.CLWLWGHT]) for row in rows

@@ -208,15 +208,8 @@ def _unread_ending(network: Network, qmgr: str, name: str) -> Ending | None:
 
     def unread(cause: str, why: str, fix: str) -> Ending:
         text = f"{name} on {qmgr} has {why}"
-        return Ending(
-            Disposition.NO_READER,
-            qmgr,
-            name,
-            cause=cause,
-            object=name,
-            owner=qmgr,
-            diagnosis=(text, fix),
-        )
+        ending = Ending.caused_on(qmgr, Disposition.NO_READER, cause, name, (text, fix))
+        return replace(ending, queue=name)
 
     queue = network.queue(qmgr, name)
     if queue.get(c.QGET):  # The column is set only for GET(DISABLED).

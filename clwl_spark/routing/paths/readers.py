@@ -12,9 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import PlanKind, QueueType, TargetType, Usage
-from clwl_spark.routing.paths.model import sum_shares
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PlannedPut
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, sum_by
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import (
     APPLICATION_STATUS,
@@ -79,11 +78,11 @@ def readers_at(
 
     Transmission queues and SYSTEM queues are left out, because MQ itself reads them.
     """
-    named = sum_shares(((qmgr, name), share) for qmgr, name, share in destinations)
+    named = sum_by(((qmgr, name), share) for qmgr, name, share in destinations)
     # Each lookup scans a table, so fill the cache for all queues at once.
     snapshot.lookup(QUEUE_MANAGERS, c.QMGR, (qmgr for qmgr, _ in named))
     snapshot.lookup(QUEUES, c.QUEUE, (name for _, name in named), any_case=True)
-    shares = sum_shares(
+    shares = sum_by(
         ((qmgr, _base_queue(snapshot, qmgr, name)), share) for (qmgr, name), share in named.items()
     )
     names = {name for _, name in shares}

@@ -9,6 +9,7 @@ from typing import Final
 
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.routing.paths.network import Network, cached_per_network
+from clwl_spark.routing.paths.repositories import channel_names
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, CLUSTER_SENDERS, DEFINITIONS
@@ -104,11 +105,7 @@ def _is_automatic(network: Network, qmgr: str, channel: str) -> bool | None:
 @cached_per_network
 def lacks_members(network: Network, cluster: str) -> bool:
     """Return whether a cluster seems to have members that the snapshot does not show at all."""
-    receivers = {
-        row[c.CHANNEL] for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
-    }
-    senders = {
-        row[c.CHANNEL] for row in network.snapshot.lookup(CLUSTER_SENDERS, c.CLUSTER, [cluster])
-    }
+    receivers = channel_names(network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster]))
+    senders = channel_names(network.snapshot.lookup(CLUSTER_SENDERS, c.CLUSTER, [cluster]))
     has_sender_without_receiver = bool(senders - receivers)
     return len(receivers) <= 1 or has_sender_without_receiver

@@ -28,6 +28,7 @@ from clwl_spark.routing.paths.model import (
     unknown_ending,
 )
 from clwl_spark.routing.paths.network import Network, cached_per_network, capture_advice
+from clwl_spark.routing.paths.put_plans import chosen_name
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import OUTSIDE_FILTER, SHOWS_IT
 from clwl_spark.snapshots.snapshot import Snapshot
@@ -61,6 +62,11 @@ def repository_receivers(snapshot: Snapshot) -> list[Row]:
     return snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value])
 
 
+def channel_names(rows: Iterable[Row]) -> set[str]:
+    """Return the channels that some definitions or statuses are about."""
+    return {row[c.CHANNEL] for row in rows}
+
+
 def repository_problem(
     snapshot: Snapshot, qmgr: str, cluster: str, overrides: StatusOverrides | None = None
 ) -> RepositoryProblem | None:
@@ -77,10 +83,10 @@ def repository_problem(
         snapshot.lookup(CLUSTER_CHANNELS, c.QMTYPE, [QmType.REPOS.value], observer=qmgr)
     )
     repositories = cached + in_cluster(repository_receivers(snapshot))
-    repository_channels = {row[c.CHANNEL] for row in repositories}
+    repository_channels = channel_names(repositories)
     senders = snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [qmgr])
-    manual_senders = {row[c.CHANNEL] for row in in_cluster(senders)}
-    other_senders = {row[c.CHANNEL] for row in senders} - manual_senders
+    manual_senders = channel_names(in_cluster(senders))
+    other_senders = channel_names(senders) - manual_senders
 
     # A channel that has never connected also counts. A status has no cluster, so only the names of
     # the manual CLUSSDRs of other clusters can rule such a channel out.
@@ -96,7 +102,7 @@ def repository_problem(
     if overrides:
         statuses = _with_overrides(statuses, qmgr, repositories, overrides)
     if statuses:
-        untried = repository_channels - {row[c.CHANNEL] for row in statuses}
+        untried = repository_channels - channel_names(statuses)
         return _problem_from_statuses(statuses, untried, has_joined=bool(cached))
 
     # Without a status, only the member's own definitions can show a problem.
@@ -132,7 +138,7 @@ def _problem_from_statuses(
 ) -> RepositoryProblem | None:
     """Return why a member's CLUSSDR statuses show that it reaches no full repository, or None."""
     temporary = [status for status in statuses if _is_temporary(status)]
-    unanswered = {status[c.CHANNEL] for status in temporary}
+    unanswered = channel_names(temporary)
     healthy = {status[c.CHANNEL] for status in statuses if STATUS_TIERS.get(status[c.STATUS]) == 1}
     if healthy - unanswered:
         return None
@@ -218,8 +224,7 @@ def isolated_by_outage(network: Network) -> set[str]:
         ),
     )
     clusters = {cluster for qmgr, name, cluster in repositories if (qmgr, name) in network.hits}
-    members = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
-    return {member[c.QMGR] for member in members if is_isolated(network, member[c.QMGR])}
+    return {qmgr for qmgr in network.cluster_members(clusters) if is_isolated(network, qmgr)}
 
 
 @cached_per_network
@@ -248,8 +253,7 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     problem = next(iter(problems), None)
     if problem is None or None in problems:
         return None
-    is_queue = plan[c.KIND] == PlanKind.QUEUE
-    name = plan[c.RESOLVED_OBJECT] if is_queue else plan[c.RESOLVED_QMGR]
+    name = chosen_name(plan)
     cached = partial(cached_rows, network, qmgr, values=[name])
     if cached(QUEUES, c.QUEUE) or cached(CLUSTER_CHANNELS, c.QMGR):
         return None
@@ -264,7 +268,7 @@ def repository_lookup_problem(network: Network, hop: Hop) -> Ending | None:
     # A running channel to a destination shows that the cluster cache is in use.
     if any(candidate[c.STATUS] == "RUNNING" for candidate in hop.candidates):
         return None
-    capture = capture_advice("QCLUSTER" if is_queue else "CLUSQMGR", qmgr)
+    capture = capture_advice("QCLUSTER" if plan[c.KIND] == PlanKind.QUEUE else "CLUSQMGR", qmgr)
     text = f"{text}, so a name that it has not cached fails with 2189"
     return unknown_ending(qmgr, "REPOSITORIES", qmgr, text, capture)
 

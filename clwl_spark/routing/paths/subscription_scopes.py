@@ -13,9 +13,9 @@ from clwl_spark.routing.paths.flow_hops import publication_arrivals
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.subscriptions import Arrival, Subscription
-from clwl_spark.routing.paths.topics import topics_above
+from clwl_spark.routing.paths.topics import topic_with_qmgr_scope, topics_above
 from clwl_spark.rows import Row
-from clwl_spark.tables import CLUSTER_CHANNELS, SUBSCRIPTIONS, TOPICS
+from clwl_spark.tables import SUBSCRIPTIONS, TOPICS
 from clwl_spark.tables import columns as c
 
 
@@ -69,9 +69,7 @@ def excluded_subscriptions(paths: Paths, flow: Flow) -> list[ExcludedSubscriptio
 def _remote_matches(paths: Paths, origin: Arrival, qmgrs: set[str]) -> list[Subscription]:
     network = paths.network
     clusters = {topic[c.CLUSTER] for topic in topics_above(network, origin)} - {""}
-    members = {
-        row[c.QMGR] for row in network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, clusters)
-    }
+    members = network.cluster_members(clusters)
     # No scope keeps a local publication from a subscription, so pretend to publish on each member.
     arrivals = [replace(origin, qmgr=qmgr) for qmgr in sorted((members & qmgrs) - {origin.qmgr})]
     paths.match_subscriptions(arrivals)
@@ -88,20 +86,13 @@ def _find_exclusion(
         fix = "create the subscription again with SUBSCOPE(ALL)"
         return ExcludedSubscription(subscription, definition, why, fix)
 
-    if topic := _topic_with_qmgr_scope(network, origin, c.PUB_SCOPE):
+    if topic := topic_with_qmgr_scope(topics_above(network, origin), c.PUB_SCOPE):
         return _excluded_by_topic(subscription, topic, "PUBSCOPE")
     if definition[c.SUB_SCOPE]:
         return None  # Its own SUBSCOPE overrides that of the topics.
     subscribed = replace(origin, qmgr=qmgr, topic=subscription.topicstr)
-    if topic := _topic_with_qmgr_scope(network, subscribed, c.SUB_SCOPE):
+    if topic := topic_with_qmgr_scope(topics_above(network, subscribed), c.SUB_SCOPE):
         return _excluded_by_topic(subscription, topic, "SUBSCOPE")
-    return None
-
-
-def _topic_with_qmgr_scope(network: Network, arrival: Arrival, column: str) -> Row | None:
-    for topic in topics_above(network, arrival):
-        if topic[column] and topic[c.TOPICSTR]:
-            return topic if topic[column] == Reach.QMGR else None
     return None
 
 

@@ -40,6 +40,14 @@ def _inherited_topic_value(topics: Sequence[Row], column: str) -> str | None:
     return next((topic[column] for topic in topics if topic[column]), None)
 
 
+def topic_with_qmgr_scope(topics: Sequence[Row], column: str) -> Row | None:
+    """Return the nearest of `topics_above` that sets PUBSCOPE or SUBSCOPE, if it sets QMGR."""
+    for topic in topics:
+        if topic[column] and topic[c.TOPICSTR]:
+            return topic if topic[column] == Reach.QMGR else None
+    return None
+
+
 def is_forwarded_by_own_host(network: Network, hop: Hop, arrival: Arrival) -> bool:
     """Return whether a publication is made on a topic host, which sends it on to the cluster."""
     if not arrival.is_local or hop.plan[c.KIND] != PlanKind.LOCAL:
@@ -53,9 +61,8 @@ def is_forwarded_by_own_host(network: Network, hop: Hop, arrival: Arrival) -> bo
         and topic[c.CLROUTE] == ClusterRoute.TOPICHOST
         for topic in topics
     )
-    below_root = [topic for topic in topics if topic[c.TOPICSTR]]
-    inherited_scope = _inherited_topic_value(below_root, c.PUB_SCOPE)
-    return is_topic_host and Reach.QMGR not in (hop.place.scope, inherited_scope)
+    stays_on_qmgr = hop.place.scope == Reach.QMGR or topic_with_qmgr_scope(topics, c.PUB_SCOPE)
+    return is_topic_host and not stays_on_qmgr
 
 
 def publication_fallback(network: Network, arrival: Arrival, channel: str, length: int) -> Fallback:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.routing.paths.model import ARRIVED, Ending, rank_endings, sum_shares
-from clwl_spark.rows import Row
+from clwl_spark.routing.paths.model import ARRIVED, Ending, harmful, rank_endings
+from clwl_spark.rows import Row, sum_by
 
 if TYPE_CHECKING:  # A verdict on logs needs no path engine.
     from clwl_spark.routing.paths.flows import Endings, Flow
@@ -94,7 +94,7 @@ def describe_missing_status(names: Iterable[str]) -> str:
 def assess(flow: Flow, replies: Collection[tuple[Flow, float]] = ()) -> Assessment:
     """Return the verdict (harm, unknown or ok) on whether a put and its replies arrive, and why."""
     problems = flow.problems
-    reply_problems = sum_shares(
+    reply_problems = sum_by(
         (ending, weight * share)
         for reply, weight in replies
         for ending, share in reply.problems.items()
@@ -126,7 +126,7 @@ def _describe_worst_ending(endings: Endings, total: float, subject: str) -> str:
     worst, worst_share = rank_endings(endings)[0]
     if worst.is_unknown:
         return f"cannot confirm that the {subject} arrive: {worst.detail}."
-    lost_share = sum(share for ending, share in endings.items() if ending.is_harm)
+    lost_share = sum(harmful(endings).values())
     worst_percent = percent(worst_share / total)
     if lost_share > worst_share:
         affected = (

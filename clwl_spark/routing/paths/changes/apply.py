@@ -95,9 +95,7 @@ def apply_readings(
 ) -> tuple[Snapshot, list[Reject]]:
     """Apply parsed MQSC to a snapshot in memory; also return the commands that cannot be read."""
     start = snapshot_with_defaults(snapshot)
-    qmgrs = _qmgrs_in(readings)
-    scope = {table: _owned_by(table, qmgrs) for table in CONTENT}
-    changed, rejects = _merge_readings(start, readings, scope)
+    changed, rejects = _merge_readings(start, readings, _scope_of_qmgrs(_qmgrs_in(readings)))
     return propagate_to_views(start, changed), rejects
 
 
@@ -129,11 +127,13 @@ def apply_operations(
     return changed, stopped | texts.started
 
 
+def _scope_of_qmgrs(qmgrs: Collection[str]) -> dict[str, Condition]:
+    return {table: _owned_by(table, qmgrs) for table in CONTENT}
+
+
 def _scope_of_texts(texts: ChangeTexts) -> dict[str, Condition]:
     """Return, by table, a filter for the rows that ingesting some stops and starts can alter."""
-    scope = {}
-    if texts.lines:
-        scope = {table: _owned_by(table, texts.lines) for table in CONTENT}
+    scope = _scope_of_qmgrs(texts.lines) if texts.lines else {}
     # Stopping a channel has a text for every sender; these need only that channel's status.
     channels = {channel for shown in texts.shown.values() for channel, _, _ in shown}
     scope[_STATUS] = lambda col: (
@@ -179,10 +179,7 @@ def _ingest_readings(
 ) -> tuple[Snapshot, list[Reject]]:
     qmgrs = {member for qmgr in _qmgrs_in(readings) for member in snapshot.groups.members(qmgr)}
     # What a full repository displays can change the definitions of other queue managers.
-    scope = {
-        table: every_row if table in TABLES_WITH_VIEWS else _owned_by(table, qmgrs)
-        for table in CONTENT
-    }
+    scope = _scope_of_qmgrs(qmgrs) | dict.fromkeys(TABLES_WITH_VIEWS, every_row)
     base = {table: snapshot.select(table, condition) for table, condition in scope.items()}
     content = read_snapshot(readings, snapshot.snapshot_id, base)
     for table, condition in scope.items():

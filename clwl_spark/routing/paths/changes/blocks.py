@@ -24,12 +24,8 @@ def with_blocked_channels(
     effect: Effect, compared: FlowComparison, traffic: FlowComparison
 ) -> FlowComparison:
     """Return `compared`, with nothing passing a channel that the real `traffic` blocks."""
-    blocked_before = blocked_links(change.before for change in traffic.changes)
-    blocked_after = blocked_links(change.after for change in traffic.changes)
-    before = behind_blocks(
-        effect.before, [each.before for each in compared.changes], blocked_before
-    )
-    after = behind_blocks(effect.after, [each.after for each in compared.changes], blocked_after)
+    before = behind_blocks(effect.before, compared.before, blocked_links(traffic.before))
+    after = behind_blocks(effect.after, compared.after, blocked_links(traffic.after))
     changes = [
         change
         if old is change.before and new is change.after

@@ -47,13 +47,11 @@ def with_defaults_filled(tables: SnapshotFrames) -> SnapshotFrames:
 
     Grain: one row per row of the table.
     """
-    displays = {
-        table: _displays_with_definitions(table, tables[table]) for table in TABLES_WITH_VIEWS
-    }
-
+    displays = {}
     # One query finds the tables that have such rows: each probe yields its table's name, if so.
     probes = []
     for table in TABLES_WITH_VIEWS:
+        displays[table] = _displays_with_definitions(table, tables[table])
         lacks_value = reduce(or_, map(_is_missing_from_display, TOPOLOGY_DEFAULTS[table]))
         incomplete_displays = displays[table].where(lacks_value)
         incomplete_definitions = _sourceless_definitions_with_views(table, tables[table])

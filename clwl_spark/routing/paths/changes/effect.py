@@ -288,7 +288,7 @@ def _planning_rows(
 
 
 def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
-    return len(row.versions) == 1 or any(column not in ignored for column in row.columns)
+    return len(row.versions) == 1 or not set(row.columns).issubset(ignored)
 
 
 def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:

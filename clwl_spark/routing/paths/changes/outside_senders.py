@@ -14,7 +14,7 @@ from clwl_spark.routing.paths.connections.receivers import RECEIVERS
 from clwl_spark.routing.paths.connections.start import can_start
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network
-from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNELS, QUEUE_MANAGERS
+from clwl_spark.tables import MESSAGE_CHANNELS, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
 
 
@@ -127,8 +127,7 @@ def _inbound_channels(network: Network, qmgr: str) -> Iterator[str]:
 
 @cached_per_network
 def _has_outside_members(network: Network, cluster: str) -> bool:
-    rows = network.snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, [cluster])
-    members = {row[c.QMGR] for row in rows}
+    members = network.cluster_members([cluster])
     # Each lookup scans a table, so fill the cache for all members at once.
     network.snapshot.lookup(QUEUE_MANAGERS, c.QMGR, members)
     return len(members) == 1 or not all(map(network.is_ingested, members))

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.authority import profile_generality
 from clwl_spark.mq.syntax import quote_value, unquote_list, unquote_value
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.vocabulary import CHLAUTH, CLIENT_CHANNELS, RULE_CONDITIONS, RULE_TYPES
 from clwl_spark.routing.paths.model import ChannelAnswer, ChannelCheck, Obstacle
 from clwl_spark.routing.paths.network import Network, cached_per_network
@@ -156,7 +156,7 @@ def _alternative_conditions(definition: _RuleDefinition) -> list[dict[str, str]]
     attributes = definition.attributes
     if definition.type == "BLOCKADDR":
         return [{"ADDRESS": address} for address in unquote_list(attributes.get("ADDRLIST", ""))]
-    return [{key: unquote_value(attributes[key]) for key in RULE_CONDITIONS if key in attributes}]
+    return [{key: unquote_value(attributes[key]) for key in among(RULE_CONDITIONS, attributes)}]
 
 
 def _build_rule(

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq import commands
 from clwl_spark.mq.syntax import split_conname
+from clwl_spark.mq.text.lists import only_name
 from clwl_spark.mq.vocabulary import CLIENT_CHANNELS
 from clwl_spark.routing.paths.connections.chlauth import Entrance
 from clwl_spark.routing.paths.model import ChannelAnswer, Obstacle
@@ -229,7 +230,7 @@ def address_owner(network: Network, sender: Row) -> str:
     for address in parse_addresses(sender):
         owners.update(advertisers(network).get(address, ()))
     owners.discard(sender[c.QMGR])
-    return owners.pop() if len(owners) == 1 else ""
+    return only_name(owners)
 
 
 def starts_with_qmgr(listener: Row) -> bool:

@@ -26,7 +26,14 @@ from clwl_spark.routing.paths.connections.listeners import check_changed_listene
 from clwl_spark.routing.paths.connections.negotiation import check_cipher, check_seqwrap
 from clwl_spark.routing.paths.connections.pairs import ChannelPair, Connection, connection_statuses
 from clwl_spark.routing.paths.connections.receivers import check_channel_pair
-from clwl_spark.routing.paths.model import ANY_QUEUE, ChannelAnswer, ChannelCheck, Obstacle, Put
+from clwl_spark.routing.paths.model import (
+    ANY_QUEUE,
+    ChannelAnswer,
+    ChannelCheck,
+    Obstacle,
+    Put,
+    without_causes,
+)
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.tables import columns as c
 
@@ -51,11 +58,7 @@ def _can_cluster_sender_start(network: Network, connection: Connection) -> Chann
     dest = connection.dest
     if has_qmgrmap_rules(network, dest) or (before and has_qmgrmap_rules(before, dest)):
         access = _run_checks(network, connection, checks=())
-        common = [
-            obstacle
-            for obstacle in check.obstacles
-            if obstacle.cause not in ("CHLAUTH", "AUTHORITY")
-        ]
+        common = without_causes(check.obstacles, "CHLAUTH", "AUTHORITY")
         check = ChannelCheck([*common, *access.obstacles], access.is_assumed)
 
     # Without a change, a running channel disproves the faults.
@@ -121,7 +124,7 @@ def _check_definitions(ends: ChannelPair, checks: Sequence[_Check]) -> ChannelCh
     if any(
         obstacle.cause == "PORT" and obstacle.answer == ChannelAnswer.NO for obstacle in obstacles
     ):
-        obstacles = [obstacle for obstacle in obstacles if obstacle.cause != "ADDRESS"]
+        obstacles = without_causes(obstacles, "ADDRESS")
     if not ends.receiver:
         return ChannelCheck(obstacles)
 
