@@ -1,7 +1,7 @@
 """Convert Arrow tables to and from tuples and columns, and find their distinct rows and values."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, TypeVar
 
 import numpy as np
 import pandas as pd
@@ -9,6 +9,8 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from clwl_spark.mq.text.lists import among
+
+_Key = TypeVar("_Key")
 
 
 def table_from_tuples(rows: Sequence[tuple[Any, ...]], schema: pa.Schema) -> pa.Table:
@@ -74,3 +76,8 @@ def factorize_rows(rows: pa.Table) -> tuple[NDArray[np.int64], pa.Table]:
 
 def as_tuples(rows: pa.Table) -> Iterator[tuple[Any, ...]]:
     return zip(*(column.to_pylist() for column in rows.columns), strict=True)
+
+
+def numbered(keys: Iterable[_Key], start: int = 0) -> dict[_Key, int]:
+    """Give some distinct keys consecutive numbers, by which arrays refer to them."""
+    return {key: number for number, key in enumerate(keys, start)}

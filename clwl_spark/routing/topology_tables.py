@@ -10,6 +10,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
 from clwl_spark.routing.links.ahead import list_possible_requests
+from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.replan import plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router
@@ -22,7 +23,7 @@ from clwl_spark.tables.timestamps import from_epoch_micros
 
 def snapshot_periods(spark: SparkSession, refs: Sequence[SnapshotRef]) -> DataFrame:
     """Return each snapshot's ID, `valid_from` and `valid_until`, which is null for the newest."""
-    names = [ref.snapshot_id for ref in refs]
+    names = snapshot_names(refs)
     starts = [from_epoch_micros(ref.valid_from) for ref in refs]
     rows = zip_longest(names, starts, starts[1:])
     schema = f"{c.SNAPSHOT_ID} string, {c.VALID_FROM} timestamp, valid_until timestamp"

@@ -237,11 +237,10 @@ def route_blocks(
 
     is_spread = options.slices.count > 1
     if options.operator is None:
-        # Padding is needed only if the blocks go on to other Python tasks.
-        rows_per_byte = output_rows_per_byte if is_spread else 0.0
-        routed = _route_batch(
-            blocks, facts, options, rows_per_byte, None if is_spread else unpacker
-        )
+        if not is_spread:
+            # Padding is needed only if the blocks go on to other Python tasks.
+            return _route_batch(blocks, facts, options, rows_per_byte=0.0, unpacker=unpacker)
+        routed = _route_batch(blocks, facts, options, output_rows_per_byte, unpacker=None)
     else:
         rows = blocks.join(broadcast(facts), c.QMGR, "left").select(BUCKET, *_INPUT_COLUMNS)
         routed = apply_with_state(
@@ -256,8 +255,6 @@ def route_blocks(
         join = partial(_join_partition, options, unpacker and unpacker.function)
         schema = unpacker.schema if unpacker else ROUTED_SCHEMA
         return spread_blocks(routed, options.slices.count).mapInArrow(join, schema)
-    if options.operator is None:
-        return routed
     routed = routed.where(F.col(KIND).isNotNull())  # Padding rows have no kind.
     return routed.mapInArrow(unpacker.function, unpacker.schema) if unpacker else routed
 

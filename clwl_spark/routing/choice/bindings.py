@@ -21,7 +21,7 @@ import pyarrow.compute as pc
 from numpy.typing import NDArray
 
 from clwl_spark.mq.algorithm.choose import NO_KEY, NOT_CHOSEN
-from clwl_spark.routing.arrow_rows import as_tuples, columns_of, factorize_rows
+from clwl_spark.routing.arrow_rows import as_tuples, columns_of, factorize_rows, numbered
 from clwl_spark.routing.choice.binding_index import NO_ROW, BindingIndex, IdFilter, key_digests
 from clwl_spark.routing.planning.name_classes import QUEUE_PLACEHOLDER
 from clwl_spark.routing.plans.bucket_plans import (
@@ -153,7 +153,7 @@ class Bindings:
         # The kernel numbers a sender's routes: first those of its plans, then the restored ones.
         planned_counts = np.diff(plans.first_planned_route).tolist()
         self._restored_numbers = [
-            {route: number for number, route in enumerate(restored[qmgr], start=planned_count)}
+            numbered(restored[qmgr], start=planned_count)
             for qmgr, planned_count in zip(plans.qmgrs, planned_counts, strict=True)
         ]
 

@@ -29,7 +29,7 @@ from clwl_spark.routing.choice.recent_puts import RecentFilter, RecentPuts
 from clwl_spark.routing.choice.recorded import RecordReader
 from clwl_spark.routing.choice.sender import Sender
 from clwl_spark.routing.planning.facts import AVAILABLE, PLANS, parse_facts
-from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_schedule
+from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_names, snapshot_schedule
 from clwl_spark.routing.results.answers import Answers
 from clwl_spark.routing.results.output import (
     CHANNELS,
@@ -229,7 +229,7 @@ class BucketBatch:
         self._highest = [state.highest_put_seq for state in self._states.values()]
         """By sender, the highest put_seq of earlier batches."""
 
-        snapshot_ids = [ref.snapshot_id for ref in bucket.refs]
+        snapshot_ids = snapshot_names(bucket.refs)
         self._plans = read_facts(bucket.facts, snapshot_ids, bound_routes)
         self._bindings = Bindings(
             self._plans, bindings, bound_routes, shares_null_opens=bucket.binding.shares_null_opens

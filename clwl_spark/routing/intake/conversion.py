@@ -12,6 +12,8 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from clwl_spark.mq.text.lists import other_than
+from clwl_spark.rows import pick
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import DESTINATION, OPERATION, UNKNOWN_CALL
 from clwl_spark.tables.puts.cells import ReadOptions, convert_fields, timestamp_reader
@@ -74,7 +76,7 @@ class Conversion:
         }
         # A topic string supplies the object's type, too.
         names = [*self.parsed, *(DESTINATION[:2] if c.OBJECT_NAME in self.parsed else ())]
-        columns |= {name: values[name] for name in names if name not in (PUT_DATE, TOPIC_STRING)}
+        columns |= pick(values, other_than(names, PUT_DATE, TOPIC_STRING))
         for name in columns.keys() & _UNREADABLE.keys() - self.as_text.keys():
             marker = _UNREADABLE[name]
             is_unreadable = result.unreadable.get(name, False)

@@ -21,10 +21,12 @@ from pyspark.sql import functions as F
 from pyspark.sql.types import StructType
 
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.intake.conversion import CONVERTED, PARSED, Conversion
 from clwl_spark.routing.intake.user_frame import POSSIBLE_CALL
+from clwl_spark.rows import only_keys, pick
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.user_frames import Frame, quoted_column
 from clwl_spark.spark.user_values import arrow_from_pandas, spark_type_name, timestamp_examples
@@ -152,7 +154,7 @@ def stated_fields(messages: Frame, fields: Mapping[str, str]) -> FieldMapping:
 
 def require_columns(present: Collection[str]) -> None:
     """Raise `MissingColumnsError` unless these include the columns that every put needs."""
-    missing = {name: _COLUMN_TYPES[name] for name in (c.QMGR, *NEEDED) if name not in present}
+    missing = pick(_COLUMN_TYPES, other_than((c.QMGR, *NEEDED), *present))
     if missing:
         remedy = f"add it, or name it with fields={{'{next(iter(missing))}': 'YOUR_COLUMN'}}"
         raise MissingColumnsError(MESSAGES.name, missing, {}, remedy)
@@ -181,7 +183,7 @@ def _map_spark_fields(
     known = [name for name in names if suggested_column(name) or name in stated.values()]
     calls = []
     if may_read and spellings.OPERATION not in stated:
-        calls = _fields_of_calls(messages, [name for name in names if name not in known])
+        calls = _fields_of_calls(messages, other_than(names, *known))
     known += calls
     rows = messages.select(*map(quoted_column, known))
     if may_read and known and (questions or calls or not has_typed_times):
@@ -314,8 +316,8 @@ def _conversion(
     }
     parsed.update(*(columns for columns, is_needed in needs_parser.items() if is_needed))
     return Conversion(
-        {column: field for column, field in mapping.items() if column in parsed},
-        {column: field for column, field in mapping.items() if column in wrong - parsed},
+        only_keys(mapping, parsed),
+        only_keys(mapping, wrong - parsed),
         options,
         sample,
         has_later_times,
@@ -323,7 +325,7 @@ def _conversion(
 
 
 def _require_zone(sample: pa.Table, mapping: FieldMapping, options: ReadOptions) -> None:
-    times = {column: field for column, field in mapping.items() if column in (c.PUT_TIME, PUT_DATE)}
+    times = only_keys(mapping, (c.PUT_TIME, PUT_DATE))
     kind = sample.schema.field(times[c.PUT_TIME]).type
     rows = sample[:_SAMPLE_ROWS]
     if pa.types.is_timestamp(kind) or pa.types.is_date(kind):

@@ -15,6 +15,7 @@ from pyspark.sql import Column, DataFrame, Window, WindowSpec
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType, StructField, StructType, UserDefinedType
 
+from clwl_spark.mq.text.lists import among
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
@@ -110,7 +111,7 @@ def _is_copy(messages: DataFrame, sender: Column, in_order: WindowSpec) -> Colum
     types = {name.lower(): type_ for name, type_ in messages.dtypes}
     is_binary = types[c.MESSAGE_ID] == "binary"
     ids = F.col(c.MESSAGE_ID) if is_binary else parse_identifier(c.MESSAGE_ID)
-    names = [name for name in (c.OBJECT_NAME, c.OBJECT_QMGR) if name in types]
+    names = among((c.OBJECT_NAME, c.OBJECT_QMGR), types)
     keys = [ids, *(unpadded(F.coalesce(F.col(name).cast("string"), F.lit(""))) for name in names)]
     equal = (key == F.lag(key).over(in_order) for key in (F.col(c.PUT_TIME), *keys))
     is_identified = has_id(ids) & (count_times(Window.partitionBy(sender, *keys)) <= MOST_TIMES)

@@ -8,16 +8,16 @@ Source: SEMANTICS 6, P51.
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import numpy as np
 import pyarrow.compute as pc
 
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN
 from clwl_spark.mq.algorithm.walk import NO_CHANNEL, PAIR, Crossings, Handles
-from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, numbered
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.state import ChannelHandle, RoutingState
 from clwl_spark.routing.stored_bindings import Route
@@ -31,7 +31,6 @@ _DEFAULT_DISCINT: Final = 6_000
 _LONGEST_DISCINT: Final = 999_999
 _ENDED: Final = ("RETRYING", "STOPPED")
 _SNAPSHOTS_AT_ONCE: Final = 50
-_Key = TypeVar("_Key")
 
 
 class Place(NamedTuple):
@@ -138,21 +137,26 @@ class HandleTable:
         places: Mapping[Place, int],
     ) -> "HandleTable":
         """Build it from each leg's channel, and the queue manager and route of its handle."""
-        channel_numbers = _numbered(sorted({use.instance for use in stops}))
-        route_numbers = _numbered(sorted({route for route in routes if route}))
+        channel_numbers = numbered(sorted({use.instance for use in stops}))
+        route_numbers = numbered(sorted({route for route in routes if route}))
         handle_by_pair = {
             channel_numbers[instance] * PAIR + places[place]: (instance, place)
             for instance, place in handles
         }
         pairs = sorted(handle_by_pair)
-        handle_numbers = _numbered(handle_by_pair[pair] for pair in pairs)
+        handle_numbers = numbered(handle_by_pair[pair] for pair in pairs)
 
-        leg_channels = [channel_numbers[use.instance] if use else NO_CHANNEL for use in uses]
+        use_rows = [
+            (channel_numbers[use.instance], use.idle, stops[use]) if use else (NO_CHANNEL, 0, FIRST)
+            for use in uses
+        ]
+        # The copy makes each column contiguous, as the kernel needs it.
+        channel, idle, stopped = np.array(use_rows, np.int64).reshape(-1, 3).T.copy()
         leg_routes = [route_numbers[route] if route else NOT_CHOSEN for route in routes]
         crossings = Crossings(
-            channel=np.array(leg_channels, np.int64),
-            idle=np.array([use.idle if use else 0 for use in uses], np.int64),
-            stopped=np.array([stops[use] if use else FIRST for use in uses], np.int64),
+            channel=channel,
+            idle=idle,
+            stopped=stopped,
             route=np.array(leg_routes, np.int64),
             handles=np.array(pairs, np.int64),
         )
@@ -169,7 +173,7 @@ class OpenHandles:
     def __init__(self, table: HandleTable, states: Mapping[str, RoutingState]) -> None:
         channels = dict(table.channels)
         handles = dict(table.handles)
-        routes = _numbered(table.routes)
+        routes = numbered(table.routes)
 
         # What only the stored states know is numbered after what the table has.
         last_turns: dict[int, int] = {}
@@ -220,7 +224,3 @@ class OpenHandles:
                 )
             )
         return tuple(still_open)
-
-
-def _numbered(keys: Iterable[_Key]) -> dict[_Key, int]:
-    return {key: number for number, key in enumerate(keys)}

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Bind, Disposition, Persistence
-from clwl_spark.routing.links.hops import LEG_RESULT, HopReader, LegRow
+from clwl_spark.routing.links.hops import LEG_RESULT, HopReader, LegRow, endings_by_key
 from clwl_spark.routing.links.legs import SETTLED, Leg
 from clwl_spark.routing.links.starts import HAS_OPEN, IN_GROUP, NONPERSISTENT, PERSISTENT
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN, EFFECTIVE_BINDING
@@ -82,10 +82,8 @@ class LegResults:
         """Return the rows of `hop_endings` of a leg that was added."""
         return self._endings.get(self.rows[leg].cells[_ENDING_ID_CELL], ())
 
-    def endings_of(self, legs: Iterable[Leg]) -> Iterator[Row]:
-        ending_ids = dict.fromkeys(self.rows[leg].cells[_ENDING_ID_CELL] for leg in legs)
-        for ending_id in ending_ids:
-            yield from self._endings.get(ending_id, ())
+    def endings_of(self, legs: Iterable[Leg]) -> dict[tuple[int, int], Row]:
+        return endings_by_key(row for leg in legs for row in self.endings(leg))
 
     def effect(self, leg: Leg) -> Hashable:
         """Return what becomes of a leg's messages, without the texts that quote their length."""

@@ -43,6 +43,7 @@ from clwl_spark.routing.plans.bucket_plans import (
     ROUTE_SCHEMA,
     BucketPlans,
     read_facts,
+    snapshot_names,
 )
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
@@ -53,7 +54,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
+from clwl_spark.tables.hops import HOP
 
 _BIND_NAMES: Final = {code: name for name, code in BIND_CODES.items()}
 _OTHER_CLUSTER_RULES: Final = (1, 2)
@@ -250,9 +251,7 @@ class LegGraph:
             ahead=index_requests(self._probable_later_puts(requests)),
         )
         documents = {row[c.QMGR]: parse_facts(row[FACTS]) for row in facts.to_pylist()}
-        snapshot_ids = [ref.snapshot_id for ref in self._refs]
-        restored_routes = {qmgr: list(routes) for qmgr, routes in restored.items()}
-        return read_facts(documents, snapshot_ids, restored_routes)
+        return read_facts(documents, snapshot_names(self._refs), restored)
 
     def _probable_later_puts(self, requests: Sequence[Request]) -> Iterable[Request]:
         """Guess the puts of later hops, to plan them now: each pass of the planner is expensive."""
@@ -265,9 +264,8 @@ class LegGraph:
 
     def _chosen_departures(self, plans: BucketPlans, new_nodes: range) -> list[Departure]:
         nodes = self.nodes[new_nodes.start : new_nodes.stop]
-        requests = {node.request for node in nodes}
-        plan_of = {request: plans.index[spark_hash(request)] for request in requests}
-        head_plans = np.array([plan_of[node.request] for node in nodes], np.int32)
+        plan_id_of = cache(spark_hash)
+        head_plans = np.array([plans.index[plan_id_of(node.request)] for node in nodes], np.int32)
         times = np.array([self._refs[node.position].valid_from for node in nodes], np.int64)
         in_force = plans.steps.at(head_plans, times)
         self.plan_ids += plans.plans[c.PLAN_ID].take(in_force).to_pylist()
@@ -342,8 +340,7 @@ class LegGraph:
                 outcome_rows.append(row)
                 result_cells.append(result.cells)
 
-        for ending in results.endings_of(case_legs):
-            self.endings[ending[ENDING_ID], ending[ORDINAL]] = ending
+        self.endings |= results.endings_of(case_legs)
         left = outcomes.take(outcome_rows)
         right = table_from_tuples(result_cells, LEG_RESULT)
         self.leg_rows.append(
@@ -354,11 +351,12 @@ class LegGraph:
         self, plans: BucketPlans, departures: Sequence[Departure], nodes: Sequence[Node]
     ) -> pa.Table:
         answer_codes = AnswerCodes(plans)
+        _node, plan, copy, number, _route, is_bound = zip(*departures, strict=True)
         codes = answer_codes.codes(
-            np.array([departure.plan for departure in departures], np.int64),
-            np.array([departure.copy for departure in departures], np.int64),
-            np.array([departure.number for departure in departures], np.int64),
-            np.array([departure.is_bound for departure in departures]),
+            np.array(plan, np.int64),
+            np.array(copy, np.int64),
+            np.array(number, np.int64),
+            np.array(is_bound),
         )
         answers = decode_dictionaries(answer_codes.answers(codes))
         columns = columns_of(answers)

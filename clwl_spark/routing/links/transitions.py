@@ -21,7 +21,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.walk import PAIR, Cases
 from clwl_spark.mq.vocabulary import End, ObjectType
-from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows
+from clwl_spark.routing.arrow_rows import as_tuples, factorize_rows, numbered
 from clwl_spark.routing.links.channel_handles import (
     ChannelUse,
     HandleTable,
@@ -36,6 +36,7 @@ from clwl_spark.routing.links.legs import SETTLED
 from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap, valid_from_times
 from clwl_spark.routing.planning.name_classes import NameClasses
 from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.classes import LONGEST, SHORTEST, DistinctPuts, requests_in
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans, UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
@@ -198,7 +199,7 @@ def _stored_routes(
 
 def _first_nodes(rows: pa.Table, refs: Sequence[SnapshotRef], limits: Sequence[int]) -> list[Node]:
     """List a node for each start and each class of lengths in its range, in a fixed order."""
-    position_of = {ref.snapshot_id: position for position, ref in enumerate(refs)}
+    position_of = numbered(snapshot_names(refs))
     starts: dict[Request, set[tuple[int, int, int]]] = defaultdict(set)
     # Explanations quote the longest message that is known to be in the class.
     longest_known: dict[tuple[str, int], int] = defaultdict(int)
@@ -228,8 +229,7 @@ def _build_table(
 ) -> tuple[Transitions, pa.Table]:
     nodes = graph.nodes
     node_count = len(nodes)
-    distinct_places = dict.fromkeys(node.place for node in nodes)
-    places = {place: number for number, place in enumerate(distinct_places)}
+    places = numbered(dict.fromkeys(node.place for node in nodes))
 
     # Legs are sorted by node, with the cases of all nodes last. A node's bound legs were added
     # after its others, and the sort keeps them there.

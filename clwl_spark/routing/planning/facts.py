@@ -24,6 +24,7 @@ from clwl_spark.mq.algorithm.transmit import TransmissionQueues
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import SCTQ, ChannelType, DefaultTransmissionQueue, QueueType, Usage
 from clwl_spark.routing.planning.names import NAME, local_queue_definitions
+from clwl_spark.rows import pick, without_nulls
 from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.snapshots.views import (
@@ -319,8 +320,7 @@ def _qmgr_rows(senders: pa.Table, table: _Table) -> dict[tuple[str, str], dict[s
 
 
 def _with_defaults(row: Mapping[str, Any]) -> dict[str, Any]:
-    defaults = TOPOLOGY_DEFAULTS["queue_managers"]
-    return {name: defaults[name] if row.get(name) is None else row[name] for name in _ATTRIBUTES}
+    return pick({**TOPOLOGY_DEFAULTS["queue_managers"], **without_nulls(row)}, _ATTRIBUTES)
 
 
 def _clchname_queues(senders: pa.Table, table: _Table) -> BySender:

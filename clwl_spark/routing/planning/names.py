@@ -27,7 +27,7 @@ from clwl_spark.mq.vocabulary import (
     TargetType,
 )
 from clwl_spark.routing.planning.topic_tree import join_visible_topics
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, pick, without_nulls
 from clwl_spark.snapshots.views import (
     CHANNEL_VIEW_COLUMNS,
     CLUSTERS,
@@ -281,7 +281,7 @@ def _resolve_batches(
 
 def _queue_definition(row: Row) -> QueueDefinition:
     """Convert a row. A null gets MQ's default, except that an unknown USAGE stays unknown."""
-    attributes = {name: row[name] for name in DEFINITION if row[name] is not None}
+    attributes = without_nulls(pick(row, DEFINITION))
     attributes[c.USAGE] = row[c.USAGE]
     return QueueDefinition(**attributes)
 

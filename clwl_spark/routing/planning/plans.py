@@ -19,7 +19,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.rules import NEWEST, Semantics, rules_after_put_enabled
-from clwl_spark.mq.text.lists import other_than
+from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.mq.vocabulary import Algorithm, FailedStep, ObjectType, PlanKind, Reason, Via
 from clwl_spark.routing.planning.failing_routes import (
     fail_on_disabled_xmitqs,
@@ -209,7 +209,7 @@ class Planner:
             dynamic_prefixes=self.rule_set.semantics.dynamic_prefixes,
         )
         puts = requests.withColumnRenamed(c.QMGR, VIEWER)
-        present_types = [object_type for object_type in LOOKUPS if object_type in object_types]
+        present_types = among(LOOKUPS, object_types)
 
         results = []
         for object_type in present_types:

@@ -6,7 +6,7 @@ of routes. Plans are ordered by sender, choices by plan, and routes by choice an
 Source: SEMANTICS S1, 4 (R1, R2, R5), 5, 7, P16.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
@@ -21,7 +21,7 @@ from numpy.typing import NDArray
 from clwl_spark.mq.algorithm.choose import NOT_CHOSEN, Choices
 from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
 from clwl_spark.mq.vocabulary import DefBind, ObjectType, PlanKind, Reason, Via
-from clwl_spark.routing.arrow_rows import as_tuples, table_from_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, numbered, table_from_tuples
 from clwl_spark.routing.planning.facts import (
     BY_FACTOR,
     CHOICES,
@@ -117,11 +117,15 @@ class SnapshotSchedule:
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
 
 
+def snapshot_names(refs: Iterable[SnapshotRef]) -> list[str]:
+    return [ref.snapshot_id for ref in refs]
+
+
 def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:
     """Build a lookup of snapshots by put time; None unless some change only channel status."""
     if not any(ref.continues for ref in refs):
         return None
-    names = pa.array([ref.snapshot_id for ref in refs], pa.string())
+    names = pa.array(snapshot_names(refs), pa.string())
     return SnapshotSchedule(names, np.array([ref.valid_from for ref in refs], dtype=np.int64))
 
 
@@ -313,7 +317,7 @@ class BucketPlans:
 def read_facts(
     documents: Mapping[str, Mapping[str, Any]],
     snapshots: Sequence[str],
-    restored: Mapping[str, Sequence[Route]] | None = None,
+    restored: Mapping[str, Collection[Route]] | None = None,
 ) -> BucketPlans:
     """Convert senders' parsed facts to the arrays that workload balancing works on.
 
@@ -324,7 +328,7 @@ def read_facts(
     """
     facts = list(documents.values())
     plans = _concat_column_lists([document[PLANS] for document in facts], _PLANS)
-    index = {plan_id: plan for plan, plan_id in enumerate(plans[c.PLAN_ID].to_pylist())}
+    index = numbered(plans[c.PLAN_ID].to_pylist())
     first_plan = _offsets([len(document[PLANS][c.PLAN_ID]) for document in facts])
     sender = _group_numbers(first_plan).astype(np.int32)
     first_choice = _offsets(plans[CHOICES].to_numpy())
@@ -356,7 +360,7 @@ def read_facts(
         attributes[own_sender][snapshot_id][c.CLWLMRUC]
         for own_sender, snapshot_id in zip(sender.tolist(), snapshot_ids, strict=True)
     ]
-    position = {snapshot_id: number for number, snapshot_id in enumerate(snapshots)}
+    position = numbered(snapshots)
     bind_defaults = [_BIND_DEFAULTS[defbind] for defbind in plans[c.BIND_DEFAULT].to_pylist()]
 
     return BucketPlans(
@@ -502,7 +506,7 @@ def _local_instances(
 
 
 def _number_restored(
-    stored_routes: Sequence[Sequence[Route]],
+    stored_routes: Sequence[Collection[Route]],
     local_instances: Mapping[int, Route],
     sender: NDArray[np.int32],
 ) -> tuple[list[dict[Route, int]], NDArray[np.int64]]:
@@ -510,7 +514,7 @@ def _number_restored(
 
     Return the numbers by sender, and each plan's `BucketPlans.local_route`.
     """
-    numbers = [{route: number for number, route in enumerate(own)} for own in stored_routes]
+    numbers = [numbered(own) for own in stored_routes]
     local_route = np.full(len(sender), NOT_CHOSEN, np.int64)
     for plan, route in local_instances.items():
         own_numbers = numbers[sender[plan]]

@@ -12,6 +12,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.planning.name_classes import NAMING_COLUMNS, NameClasses, mentioned_names
@@ -33,7 +34,7 @@ def by_class(snapshot: Snapshot, rules: RuleSet) -> Collect:
     column keeps groups apart.
     """
     # These columns are made constant, so that one name from many senders is not many names.
-    fixed = {name: "" for name in REQUEST if name not in (c.OBJECT_TYPE, *NAMES)}
+    fixed = dict.fromkeys(other_than(REQUEST, c.OBJECT_TYPE, *NAMES), "")
     fixed[c.SNAPSHOT_ID] = snapshot.snapshot_id
 
     def collect(groups: DataFrame) -> pa.Table:

@@ -6,6 +6,7 @@ Source: SEMANTICS 5 (CLWLMRUC, resets), 7 (transmission queues).
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+from itertools import product
 from threading import Lock
 from typing import Any, Final, NamedTuple
 
@@ -27,6 +28,7 @@ from clwl_spark.routing.planning.facts import (
 )
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions, with_values
 from clwl_spark.routing.plans.plan_timelines import PlanChange, PlanTimelines, candidate_channels
 from clwl_spark.routing.state import encode_availability
@@ -275,7 +277,7 @@ class InMemoryPlans:
         available = None
         if has_state and not is_complete:
             senders = {request.qmgr for request in requests.values()}
-            new_senders = [sender for sender in senders if sender not in self._available]
+            new_senders = senders.difference(self._available)
             if new_senders:
                 hashes = self._read_available_channels(new_senders, refs)
                 for sender in new_senders:
@@ -283,7 +285,7 @@ class InMemoryPlans:
                     self._available[sender] = list(encode_availability(by_snapshot))
             available = self._available
         scope = PlanScope(
-            snapshots=[ref.snapshot_id for ref in refs],
+            snapshots=snapshot_names(refs),
             plan_ids=frozenset(requests),
             by_factor=self.rule_set.semantics.by_factor,
             timelines=maker.timelines,
@@ -298,8 +300,8 @@ class InMemoryPlans:
         self, senders: Collection[str], refs: Sequence[SnapshotRef]
     ) -> dict[tuple[str, str], pa.Array]:
         spark = self.tables.spark
-        snapshot_ids = [ref.snapshot_id for ref in refs]
-        pairs = [(snapshot_id, sender) for snapshot_id in snapshot_ids for sender in senders]
+        snapshot_ids = snapshot_names(refs)
+        pairs = list(product(snapshot_ids, senders))
         viewers = frame_from_rows(spark, pairs, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
         with queries_released(spark), releasing(), _interpret_if_few(spark, len(pairs)):
             topology = PlanMaker(self.tables, refs, self.rule_set).topology(snapshot_ids)

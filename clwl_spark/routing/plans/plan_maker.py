@@ -19,7 +19,7 @@ from clwl_spark.errors import LakeStateError, OtherWriterError
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType, Via
-from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.arrow_rows import as_tuples, numbered
 from clwl_spark.routing.planning.plan_ids import REQUESTS, spark_hash
 from clwl_spark.routing.planning.plans import (
     STATUS_EDITS,
@@ -31,13 +31,14 @@ from clwl_spark.routing.planning.plans import (
     copy_for_variants,
     patch_candidates,
 )
+from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_timelines import (
     PlanChange,
     PlanTimelines,
     Recovery,
     candidate_channels,
 )
-from clwl_spark.rows import pick
+from clwl_spark.rows import pick, without_keys
 from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
 from clwl_spark.snapshots.history_resets import (
     SnapshotDifferences,
@@ -185,7 +186,7 @@ class PlanMaker:
 
     def make_in_parts(self, requests: Mapping[int, Request]) -> None:
         """Call `make` for the requests not seen before, a part at a time to bound memory."""
-        new_ids = [plan_id for plan_id in requests if plan_id not in self._planned]
+        new_ids = list(without_keys(requests, self._planned))
         for start in range(0, len(new_ids), _PLANNED_AT_ONCE):
             part = new_ids[start : start + _PLANNED_AT_ONCE]
             self.make(pick(requests, part))
@@ -211,7 +212,7 @@ class PlanMaker:
         if len(snapshot_ids) != 1 or len(new) > _PLANNED_AT_ONCE or self._rule_set.exit_function:
             return False
         (snapshot_id,) = snapshot_ids
-        heads = [ref.snapshot_id for ref in timeline_starts(self._refs)]
+        heads = snapshot_names(timeline_starts(self._refs))
         previous_id = dict(consecutive_pairs(heads)).get(snapshot_id)
         if previous_id is None:
             return False
@@ -403,7 +404,7 @@ class PlanMaker:
 
     @cached_property
     def _snapshot_pairs(self) -> list[tuple[str, str]]:
-        return consecutive_pairs([ref.snapshot_id for ref in self._refs])
+        return consecutive_pairs(snapshot_names(self._refs))
 
     @cached_property
     def _head_pairs(self) -> list[tuple[str, str]]:
@@ -415,7 +416,7 @@ class PlanMaker:
 
     @cached_property
     def _snapshot_indexes(self) -> dict[str, int]:
-        return {ref.snapshot_id: index for index, ref in enumerate(self._refs)}
+        return numbered(snapshot_names(self._refs))
 
 
 def id_collision_error(plan_id: int) -> LakeStateError:

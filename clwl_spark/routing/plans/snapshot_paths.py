@@ -14,7 +14,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.routing.paths.put_plans import PutPlan
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_empty
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
@@ -116,11 +116,10 @@ class SnapshotPaths:
         return self._changes[head]
 
     def _read_changes(self, head: str) -> dict[str, list[StatusChange]]:
-        patches = [
-            name for name, own_head in self.heads.items() if own_head == head and name != head
-        ]
-        by_patch: dict[str, list[StatusChange]] = {patch: [] for patch in patches}
-        stored = self._source.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, patches)
+        by_patch: dict[str, list[StatusChange]] = {
+            name: [] for name, own_head in self.heads.items() if own_head == head and name != head
+        }
+        stored = self._source.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, list(by_patch))
         for change in stored.to_pylist():
             table = change[c.TABLE]
             row = parse_changed_row(TABLES[table], change[ROW_KEY], change[ROW_VALUES])
@@ -159,7 +158,7 @@ class SnapshotPaths:
             # Patches share the frozen sets of the subjects that they do not touch.
             for subject in touched:
                 frozen[subject] = frozenset(differing[subject].items())
-            self._differences[patch] = {subject: rows for subject, rows in frozen.items() if rows}
+            self._differences[patch] = without_empty(frozen)
 
     def _states_in_head(self, head: str) -> dict[tuple[str, ...], Hashable]:
         snapshot = self(head).network.snapshot
