@@ -78,8 +78,7 @@ from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.load.write.earlier_closes import apply_earlier_closes, with_earlier_closes
 from clwl_spark.lakehouse.load.write.frames import (
     NewPuts,
-    SenderSurvey,
-    period_of,
+    PutSurvey,
     prepare_new_puts,
     shared_numbers,
     survey_senders,
@@ -126,7 +125,7 @@ class _CheckedInput:
     versions: Sequence[FileVersion]
     fetched: FetchedFiles
     kept_types: Mapping[str, str]
-    surveys: Mapping[str, Sequence[SenderSurvey]]
+    surveys: Mapping[str, PutSurvey]
 
 
 @releasing_pages()
@@ -202,7 +201,7 @@ def _read_and_check(
         puts = table.frames[MESSAGES.name]
         with tuned_for(lake.spark, puts.num_rows):
             surveys[table.load_id] = survey_senders(puts.frame)
-        table.times = period_of(surveys[table.load_id])
+        table.times = surveys[table.load_id].times
 
     usable = inputs.usable
     if inputs.files and not usable:
@@ -386,7 +385,7 @@ def _check_large(
 def _prepare_large(
     lake: Lake,
     files: Sequence[LoadFile],
-    senders: Sequence[SenderSurvey] | None,
+    survey: PutSurvey | None,
     options: FileOptions,
 ) -> NewPuts:
     """Separate the executors' puts that the lake already has, and give the others their put_seq."""
@@ -399,7 +398,7 @@ def _prepare_large(
     return prepare_new_puts(
         lake,
         puts,
-        survey_senders(puts) if senders is None else senders,
+        survey_senders(puts) if survey is None else survey,
         load_id,
         keep_repeated=options.keep_repeated,
         earlier_loads=earlier_loads,
@@ -413,8 +412,8 @@ def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
     that clwl did not number it.
     """
     # A `remote` file needs no check: if it had duplicate numbers, the driver would have read it
-    # instead. `sender.numbered` counts the puts that came with a put_seq.
-    if file.remote or not any(sender.numbered for sender in new.senders):
+    # instead. `numbered` counts the puts that came with a put_seq.
+    if file.remote or not new.survey.numbered:
         return []
     file.has_put_seq = True
     puts = new.tables[MESSAGES.name]
@@ -430,7 +429,7 @@ def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
 def _with_large_counts(
     summary: LoadSummary, files: Sequence[LoadFile], new: NewPuts
 ) -> LoadSummary:
-    times = list(filter(None, (summary.first, summary.last, *(period_of(new.senders) or ()))))
+    times = list(filter(None, (summary.first, summary.last, *(new.survey.times or ()))))
     added = sum(file.counts.get(MESSAGES.name, 0) for file in files)
     skipped = sum(file.repeated + file.loaded_before for file in files)
     return replace(

@@ -36,7 +36,10 @@ from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.lakehouse.load.read.put_tables import add_table_puts
 from clwl_spark.lakehouse.load.source_tables.catalog_tables import add_frame_puts
 from clwl_spark.lakehouse.load.tabular.file_table import FileTable
-from clwl_spark.lakehouse.load.write.frames import SenderSurvey, period_of, survey_senders
+from clwl_spark.lakehouse.load.write.frames import (
+    PutSurvey,
+    survey_senders,
+)
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.intake.entrance import require_columns, stated_fields
@@ -67,7 +70,7 @@ class Batch:
 
     file: LoadFile
     puts: DataFrame
-    senders: Sequence[SenderSurvey]
+    survey: PutSurvey
     closes: DataFrame | None
 
     @property
@@ -100,11 +103,11 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
     kept_keys = [column.key for column in options.kept] if file.kept_types else []
     summed = [*map(F.col, HASHES), kept_hash()]
     with tuned_for(lake.spark, ONE_JOB_ROWS):
-        senders = survey_senders(with_hashes(puts.frame), summed)
-    file.part = NewPart(0, _content_of(lake, file, senders, kept_keys))
+        survey = survey_senders(with_hashes(puts.frame), summed)
+    file.part = NewPart(0, _content_of(lake, file, survey, kept_keys))
     file.load_id = derive_load_id(file.part.content)
-    file.has_put_seq = any(sender.numbered for sender in senders)
-    file.times = period_of(senders)
+    file.has_put_seq = survey.numbered > 0
+    file.times = survey.times
     log = structlog.get_logger()
     if file.rejects:
         examples = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
@@ -116,7 +119,7 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
             "Drop the others from the DataFrame"
         )
         log.warning("unused columns", table=MESSAGES.name, columns=file.unused, why=why)
-    return Batch(file, puts.frame, senders, file.closes)
+    return Batch(file, puts.frame, survey, file.closes)
 
 
 def _convert(messages: Frame, options: FileOptions) -> LoadFile:
@@ -180,19 +183,17 @@ def _as_frame(lake: Lake, file: LoadFile) -> CountedFrame:
     return CountedFrame(cast_to_table(frame, MESSAGES), rows.num_rows)
 
 
-def _content_of(
-    lake: Lake, file: LoadFile, senders: Sequence[SenderSurvey], kept_keys: Sequence[str]
-) -> str:
+def _content_of(lake: Lake, file: LoadFile, survey: PutSurvey, kept_keys: Sequence[str]) -> str:
     """Return the fingerprint by which `loads` recognizes a DataFrame.
 
-    Each sender's `sums` are those of the HASHES, and last that of the kept values.
+    The survey's `sums` are those of the HASHES, and last that of the kept values.
     """
-    if not senders:
+    if not survey.rows:
         return fingerprint_closes(file.closes) if file.closes else fingerprint(0, ())
-    *hash_sums, kept_sum = map(sum, zip(*(sender.sums for sender in senders), strict=True))
+    *hash_sums, kept_sum = survey.sums
     # With another invalid row, it is another input, whose doubt must be stored.
     rejected = sorted(int(reject.hash, 16) for reject in file.rejects)
-    content = fingerprint(sum(sender.rows for sender in senders), [*hash_sums, *rejected])
+    content = fingerprint(survey.rows, [*hash_sums, *rejected])
     # The earlier loads are needed to recognize the same puts with other kept columns.
     loaded_contents = (load[loading.CONTENT] for load in current_loads(lake))
     return with_kept_values(content, kept_keys, kept_sum, loaded_contents)

@@ -271,7 +271,7 @@ def load_frame(
 
 def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadResult:
     load_id = batch.file.load_id
-    count = sum(sender.rows for sender in batch.senders)
+    count = batch.survey.rows
     lake.create([MESSAGES, LOADS])
     if batch.closes is not None:
         store_closes(lake, [(load_id, batch.closes)])
@@ -284,7 +284,7 @@ def _store_batch(lake: Lake, batch: Batch, options: FileOptions) -> FrameLoadRes
     with interpreting(lake.spark) if count <= ONE_TASK_ROWS else nullcontext():
         puts = with_earlier_closes(lake, batch.file, batch.puts)
         new = prepare_new_puts(
-            lake, puts, batch.senders, load_id, keep_repeated=options.keep_repeated
+            lake, puts, batch.survey, load_id, keep_repeated=options.keep_repeated
         )
         warnings = _compare_with_lake(lake, batch, new, options)
         return replace(_append_load(lake, new, batch), warnings=warnings)

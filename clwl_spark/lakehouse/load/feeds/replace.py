@@ -11,7 +11,6 @@ Source: CONTRACT, "Feeds".
 """
 
 import uuid
-from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -46,8 +45,7 @@ from clwl_spark.lakehouse.load.unload import hand_over
 from clwl_spark.lakehouse.load.write.earlier_closes import store_closes
 from clwl_spark.lakehouse.load.write.frames import (
     NewPuts,
-    SenderSurvey,
-    period_of,
+    PutSurvey,
     prepare_new_puts,
     survey_senders,
 )
@@ -79,18 +77,18 @@ class _Survey(NamedTuple):
         without_id: puts that have no message ID.
     """
 
-    senders: Sequence[SenderSurvey]
+    by_sender: PutSurvey
     times: RecordTimes | None
     puts: int
     numbered: int
-    outside: int
-    of_channels: int
-    with_route: int
-    without_id: int
+    outside: int = 0
+    of_channels: int = 0
+    with_route: int = 0
+    without_id: int = 0
 
     @property
     def has_ids(self) -> bool:
-        return any(sender.first_with_id is not None for sender in self.senders)
+        return self.by_sender.period_with_ids is not None
 
     @property
     def ignored_columns(self) -> set[str]:
@@ -227,12 +225,9 @@ def _survey(delivery: Delivery) -> _Survey:
     is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
     has_id = F.coalesce(has_message_id(), F.lit(False))
     flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
-    senders = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
-    # Each sender's `sums` has the total of each flag, in the same order.
-    totals = [sum(sender.sums[position] for sender in senders) for position in range(len(flags))]
-    puts = sum(sender.rows for sender in senders)
-    numbered = sum(sender.numbered for sender in senders)
-    return _Survey(senders, period_of(senders), puts, numbered, *totals)
+    survey = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
+    # `sums` has the total of each flag, in the same order, unless there are no puts.
+    return _Survey(survey, survey.times, survey.rows, survey.numbered, *survey.sums)
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:
@@ -412,20 +407,20 @@ def _add_puts(
     """Append the delivered puts of the instants that differ, or all if nothing was stored."""
     lake = stored.lake
     puts = delivery.puts
-    senders = survey.senders
+    by_sender = survey.by_sender
     # The lake already has exactly these puts.
     if difference and not difference.times:
         return NewPuts()
     if difference:
         puts = checkpoint(difference.select(puts), on_disk=True)
-        senders = survey_senders(puts)
+        by_sender = survey_senders(puts)
     # There is nothing to append: the delivery is empty, or only removes puts.
-    if not senders:
+    if not by_sender.rows:
         return NewPuts()
     new = prepare_new_puts(
         lake,
         puts,
-        senders,
+        by_sender,
         delivery.period.load_id,
         keep_repeated=keep_repeated,
         earlier_loads=stored.load_ids,

@@ -62,12 +62,57 @@ class SenderSurvey(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class PutSurvey:
+    """A summary of a DataFrame's puts, with totals over its queue managers."""
+
+    senders: Sequence[SenderSurvey] = ()
+
+    @property
+    def rows(self) -> int:
+        return sum(sender.rows for sender in self.senders)
+
+    @property
+    def numbered(self) -> int:
+        """The number of puts that have a put_seq."""
+        return sum(sender.numbered for sender in self.senders)
+
+    @property
+    def needs_numbers(self) -> bool:
+        return self.numbered < self.rows
+
+    @property
+    def sums(self) -> list[int]:
+        """The sums that the caller of `survey_senders` asked for; empty if there are no puts."""
+        return list(map(sum, zip(*(sender.sums for sender in self.senders), strict=True)))
+
+    @property
+    def times(self) -> RecordTimes | None:
+        """The times of the first and the last put; None if no put has a time."""
+        return RecordTimes.spanning(
+            RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
+            for sender in self.senders
+            if sender.first is not None and sender.last is not None
+        )
+
+    @property
+    def period_with_ids(self) -> tuple[int, int] | None:
+        """The times of the first and the last put with a message ID; None if no put has one."""
+        times = [
+            time
+            for sender in self.senders
+            for time in (sender.first_with_id, sender.last_with_id)
+            if time is not None
+        ]
+        return (min(times), max(times)) if times else None
+
+
+@dataclass(frozen=True, slots=True)
 class NewPuts:
     """The rows that a DataFrame adds to the lake.
 
     Attributes:
         tables: the rows of `repeated_puts`, if there are any, and of `messages`.
-        senders: the survey of the new messages, before their numbers were changed.
+        survey: of the new messages, before their numbers were changed.
         renumbered: queue managers whose given numbers restart, and were prefixed.
         reused: messages with a given put_seq that is not above the lake's last one.
         guessed: numbered messages with the same time as the one before.
@@ -76,7 +121,7 @@ class NewPuts:
     """
 
     tables: Mapping[str, CountedFrame] = field(default_factory=dict)
-    senders: Sequence[SenderSurvey] = ()
+    survey: PutSurvey = field(default_factory=PutSurvey)
     renumbered: Sequence[str] = ()
     reused: int = 0
     guessed: int = 0
@@ -87,7 +132,7 @@ class NewPuts:
         return self.tables[table].num_rows if table in self.tables else 0
 
 
-def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[SenderSurvey]:
+def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
     """Summarize a DataFrame's puts by queue manager: counts, times and put_seq.
 
     The same query also totals the `summed` integer columns.
@@ -123,16 +168,7 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> list[Sende
         F.max("last_with_id"),
         *map(F.sum, sum_names),
     )
-    return list(map(_as_survey, by_sender.collect()))
-
-
-def period_of(senders: Sequence[SenderSurvey]) -> RecordTimes | None:
-    """Return the times of the senders' first and last put; None if no put has a time."""
-    return RecordTimes.spanning(
-        RecordTimes(from_epoch_micros(sender.first), from_epoch_micros(sender.last))
-        for sender in senders
-        if sender.first is not None and sender.last is not None
-    )
+    return PutSurvey(list(map(_as_survey, by_sender.collect())))
 
 
 def _as_survey(row: Row) -> SenderSurvey:
@@ -160,7 +196,7 @@ def shared_numbers(puts: DataFrame) -> list[tuple[str, int, int]]:
 def prepare_new_puts(
     lake: Lake,
     puts: DataFrame,
-    senders: Sequence[SenderSurvey],
+    survey: PutSurvey,
     load_id: str,
     *,
     keep_repeated: bool,
@@ -173,7 +209,7 @@ def prepare_new_puts(
 
     Args:
         puts: checkpointed rows with the columns of `messages`, and `line` if they have an order.
-        senders: the result of `survey_senders` for them.
+        survey: the result of `survey_senders` for them.
         load_id: '' if each row has its own already.
         keep_repeated: do not look for repeats.
         earlier_loads: the loads that supplied the earlier rows of the same table.
@@ -181,12 +217,11 @@ def prepare_new_puts(
     if load_id:
         puts = puts.withColumn(LOAD_ID, F.lit(load_id))
     tables = {}
-    period_with_ids = _period_with_ids(senders)
+    period_with_ids = survey.period_with_ids
     marked = None
     if period_with_ids and not keep_repeated:
         # A feed's delivery has lost its copies already.
-        needs_numbers = any(sender.numbered < sender.rows for sender in senders)
-        finds_copies = needs_numbers and FeedPeriod.of_load(load_id) is None
+        finds_copies = survey.needs_numbers and FeedPeriod.of_load(load_id) is None
         marked = mark_repeats(
             lake, puts, period_with_ids, load_id, earlier_loads, finds_copies=finds_copies
         )
@@ -197,38 +232,24 @@ def prepare_new_puts(
         if repeat_count:
             tables[REPEATED_PUTS.name] = CountedFrame(repeats, repeat_count)
             puts = marked.where(~F.col(IS_REPEAT)).drop(IS_REPEAT, COPIES)
-            senders = survey_senders(puts)
+            survey = survey_senders(puts)
 
-    puts, new = _number_puts(lake, puts, senders)
-    count = sum(sender.rows for sender in senders)
-    tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), count)
+    puts, new = _number_puts(lake, puts, survey)
+    tables[MESSAGES.name] = CountedFrame(puts.select(*MESSAGES.names), survey.rows)
     return replace(new, tables=tables)
 
 
-def _period_with_ids(senders: Sequence[SenderSurvey]) -> tuple[int, int] | None:
-    """Return the times of the first and the last put with a message ID; None if no put has one."""
-    times = [
-        time
-        for sender in senders
-        for time in (sender.first_with_id, sender.last_with_id)
-        if time is not None
-    ]
-    return (min(times), max(times)) if times else None
-
-
-def _number_puts(
-    lake: Lake, puts: DataFrame, senders: Sequence[SenderSurvey]
-) -> tuple[DataFrame, NewPuts]:
+def _number_puts(lake: Lake, puts: DataFrame, survey: PutSurvey) -> tuple[DataFrame, NewPuts]:
     """Give the puts their final put_seq, and return them with the counts to report.
 
     Numbers that restart get a prefix (see `loaded.numbering`). Missing numbers are generated.
     """
-    needs_numbers = any(sender.numbered < sender.rows for sender in senders)
+    senders = survey.senders
     qmgrs = [sender.qmgr for sender in senders if sender.qmgr]
     lowest = {sender.qmgr: sender.lowest for sender in senders if sender.lowest is not None}
     # If every put has its number, the stored puts with lower ones do not matter.
     last_puts = read_last_puts(
-        lake, qmgrs, None if needs_numbers else min(lowest.values(), default=0)
+        lake, qmgrs, None if survey.needs_numbers else min(lowest.values(), default=0)
     )
     # These senders may use a stored put_seq again.
     reusing = {
@@ -237,7 +258,7 @@ def _number_puts(
         if qmgr in lowest and lowest[qmgr] <= last.put_seq
     }
 
-    new = NewPuts(senders=senders)
+    new = NewPuts(survey=survey)
     if reusing or any(sender.may_restart for sender in senders):
         # This changes nothing unless a closer look confirms the restart. `restarts.plain` has an
         # entry for each sender that does restart.
@@ -247,7 +268,7 @@ def _number_puts(
         # Count the numbers that are still not above the lake's, after any prefix was added.
         reused = _join_last_puts(puts, reusing).where(F.col(c.PUT_SEQ) <= F.col(_HIGHEST)).count()
         new = replace(new, reused=reused)
-    if needs_numbers:
+    if survey.needs_numbers:
         puts = checkpoint(_assign_put_seq(puts, last_puts), on_disk=True)
         # Count the messages whose generated put_seq may be out of order.
         # `late_time` is null unless a put is late, so this gives each day's first late put.
