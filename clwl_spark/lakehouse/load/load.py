@@ -51,6 +51,7 @@ from clwl_spark.lakehouse.load.model import (
     FileOptions,
     LoadFile,
     LoadWarning,
+    earlier_loads_of,
 )
 from clwl_spark.lakehouse.load.read.completion import Completion
 from clwl_spark.lakehouse.load.read.file_reading import read_file
@@ -394,14 +395,13 @@ def _prepare_large(
     puts = with_earlier_closes(lake, first_file, puts)
     # The rows of several files already have their own load IDs.
     load_id = first_file.load_id if len(files) == 1 else ""
-    earlier_loads = [earlier_id for file in files for earlier_id in file.part.earlier_loads]
     return prepare_new_puts(
         lake,
         puts,
         survey_senders(puts) if survey is None else survey,
         load_id,
         keep_repeated=options.keep_repeated,
-        earlier_loads=earlier_loads,
+        earlier_loads=earlier_loads_of(files),
     )
 
 

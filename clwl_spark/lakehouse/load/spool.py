@@ -10,7 +10,7 @@ import re
 import tempfile
 import threading
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import IO, Any, Final
 
@@ -120,6 +120,11 @@ def spool_tables(schema: pa.Schema, parts: Iterable[pa.Table]) -> pa.Table:
     return spool.table()
 
 
+def change_in_slices(rows: pa.Table, change: Callable[[pa.Table], pa.Table]) -> pa.Table:
+    """Change a table one slice at a time, into a memory-mapped table with the same schema."""
+    return spool_tables(rows.schema, (change(part) for _, part in table_slices(rows)))
+
+
 def rows_where(rows: pa.Table, mask: Mask) -> pa.Table:
     """Filter an Arrow table by a mask into a memory-mapped temporary file, to save memory."""
     if mask.all():
@@ -137,6 +142,16 @@ def with_columns(rows: pa.Table, columns: pa.Table | Mapping[str, Any]) -> pa.Ta
     old_columns = dict(zip(rows.column_names, rows.columns, strict=True))
     new_columns = dict(zip(added.column_names, added.columns, strict=True))
     return pa.table(old_columns | new_columns)
+
+
+def as_codes(rows: pa.Table, names: Sequence[str]) -> dict[str, Longs]:
+    """Replace some columns' values by integers, which pandas can group even if they are null."""
+    return {name: pc.index_in(rows[name], rows[name].unique()).to_numpy() for name in names}
+
+
+def table_ends(tables: Iterable[pa.Table]) -> Longs:
+    """Return the index after each table's last row, if the tables were concatenated."""
+    return np.cumsum([table.num_rows for table in tables])
 
 
 def in_schema(rows: pa.Table, schema: pa.Schema) -> pa.Table:
@@ -229,8 +244,7 @@ class Gatherer:
 
 def indices_of_duplicates(values: Longs) -> Longs:
     ordered = scratch_array(len(values))
-    for part in index_slices(len(values)):
-        ordered[part] = values[part]
+    ordered[:] = values
     ordered.sort()
     duplicates = duplicate_values(ordered)
     if not len(duplicates):

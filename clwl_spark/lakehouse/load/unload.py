@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.load.compare.distinctions import kept_cells, with_shar
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.compare.problems import Problems
 from clwl_spark.lakehouse.load.linking.link import link_loads
-from clwl_spark.lakehouse.load.loaded.contents import current_loads, prefix_hashes
+from clwl_spark.lakehouse.load.loaded.contents import current_loads, ids_of_loads, prefix_hashes
 from clwl_spark.lakehouse.load.loaded.numbering import PREFIXED
 from clwl_spark.lakehouse.load.model import OF_UNITS
 from clwl_spark.lakehouse.load.read.identity import identifying_bytes
@@ -39,6 +39,7 @@ from clwl_spark.lakehouse.load.source_tables.delta_tables import (
     separate_delta_tables,
     version_hashes,
 )
+from clwl_spark.lakehouse.load.stored_rows import existing_tables, same_names
 from clwl_spark.lakehouse.load.tabular.containers import Unpacker
 from clwl_spark.lakehouse.load.tabular.file_table import replace_surrogates
 from clwl_spark.lakehouse.load.write.backouts import apply_backouts
@@ -81,9 +82,7 @@ _UNLOADED: Final = (
 )
 _MAX_LISTED: Final = 5
 _OLD: Final = {c.PUT_SEQ: "old_put_seq", loading.LOAD_ID: "old_load_id"}
-_SAME_PUT_AND_LOAD: Final = {name: name for name in IDENTITY} | {
-    loading.LOAD_ID: _OLD[loading.LOAD_ID]
-}
+_SAME_PUT_AND_LOAD: Final = same_names(IDENTITY) | {loading.LOAD_ID: _OLD[loading.LOAD_ID]}
 """Matches a stored row of a leaving load with the row that replaces it."""
 _OWN_VALUES: Final = "own_values"
 
@@ -164,7 +163,7 @@ def _unload_rows(
     # Two targets can match the same load.
     leaving = list({(load[loading.CONTENT], load[c.TABLE]): load for load in chosen}.values())
     other_loads = [load for load in current if load not in leaving]
-    load_ids = sorted({load[loading.LOAD_ID] for load in leaving})
+    load_ids = sorted(ids_of_loads(leaving))
     _check_removable(lake, leaving, has_problems=bool(problems.of_loads(load_ids)))
     removal = _plan_removal(lake, load_ids, _find_heirs(leaving, other_loads))
     # Results are stale if the loads have any message, and routing has ever run.
@@ -302,7 +301,7 @@ def _find_loads(target: str, loads: Sequence[Row]) -> list[Row]:
         return by_content
     # Each load of a growing file continues the one before, so exactly one is not continued.
     continued = {load[loading.CONTINUES] for load in by_name}
-    last_loads = {load[loading.LOAD_ID] for load in by_name} - continued
+    last_loads = ids_of_loads(by_name) - continued
     if len(last_loads) != 1:
         raise _no_single_load(f"'{target}' does not identify one load", by_name)
     return by_name
@@ -408,7 +407,7 @@ def _find_heirs(leaving: Sequence[Row], other_loads: Sequence[Row]) -> dict[str,
     # A tied load cannot be separated from the leaving ones. Overlapping traces share one load ID.
     tied = [load for load in other_loads if load[loading.LOAD_ID] in predecessors]
     for loads in dependants.values():
-        are_several = len({load[loading.LOAD_ID] for load in loads}) > 1
+        are_several = len(ids_of_loads(loads)) > 1
         # A load with --since or --until needs only some of the rows.
         has_time_bounds = any(load[loading.WHOLE] for load in loads)
         if are_several or has_time_bounds:
@@ -549,7 +548,7 @@ def _remove_rows(
 
     Those that another loaded file also supplied are first reassigned to it.
     """
-    tables = [table for table in _UNLOADED if lake.exists(table.name)]
+    tables = existing_tables(lake, _UNLOADED)
     # Another program may have created `messages` without its optional columns.
     lake.create([*tables, LOADS])
     # This reads the loads' failed puts, so it must come before they are reassigned or deleted.

@@ -30,17 +30,20 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.load.model import LoadFile
+from clwl_spark.lakehouse.load.model import LoadFile, earlier_loads_of
 from clwl_spark.lakehouse.load.spool import (
     Longs,
     Mask,
+    as_codes,
     indices_of_duplicates,
     scratch_array,
     spool_tables,
     suspects_in_parts,
+    table_ends,
     table_slices,
     with_columns,
 )
+from clwl_spark.lakehouse.load.stored_rows import without_loads
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.intake.numbering import MOST_TIMES, count_times, may_repeat, put_order
 from clwl_spark.spark.materialize import checkpoint, collect_in_parts
@@ -114,9 +117,8 @@ def _as_whole_files(
     If a file has grown, its stored rows are part of it. A new row that equals one of them is a
     further put, unless it is a copy.
     """
-    load_ids = [load_id for file in files for load_id in file.part.earlier_loads]
     # One pass over all stored rows leaves few to filter for each file.
-    of_grown_files = _rows_of_loads(stored, load_ids)
+    of_grown_files = _rows_of_loads(stored, earlier_loads_of(files))
     whole_files = []
     for file, keys in zip(files, new_keys, strict=True):
         loaded = _rows_of_loads(of_grown_files, file.part.earlier_loads).select(_WITH_TARGET)
@@ -135,7 +137,7 @@ def _find_copies(keys: pa.Table) -> Mask:
     is_copy = np.zeros(keys.num_rows, np.bool_)
     for rows, part in suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
         targets = with_columns(part, {c.OBJECT_QMGR: part[c.OBJECT_QMGR].fill_null("")})
-        puts = pd.DataFrame(_as_codes(targets, _WITH_TARGET))
+        puts = pd.DataFrame(as_codes(targets, _WITH_TARGET))
         times = puts.groupby([*MESSAGE, c.OBJECT_QMGR])[c.PUT_TIME].transform("nunique")
         is_repeated = (puts.duplicated() & (times <= MOST_TIMES)).to_numpy()
         is_copy[rows] = is_repeated & ~lacks_message_id(part)
@@ -168,7 +170,7 @@ def _aligned_times(sources: Sequence[pa.Table]) -> dict[int, pa.Array]:
     Return the new put_time column of each source that changes, by its position in `sources`.
     """
     keys = pa.concat_tables(sources)
-    source_ends = np.cumsum([source.num_rows for source in sources])
+    source_ends = table_ends(sources)
     micros = None
     changed_sources: set[int] = set()
     for puts in _find_counterparts(sources):
@@ -201,9 +203,9 @@ def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
     row in the concatenated sources.
     """
     keys = pa.concat_tables(sources)
-    ends = np.cumsum([source.num_rows for source in sources])
+    ends = table_ends(sources)
     for rows, part in suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
-        puts = pd.DataFrame(_as_codes(part, MESSAGE), index=rows)
+        puts = pd.DataFrame(as_codes(part, MESSAGE), index=rows)
         puts["time"] = part[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
         puts["source"] = np.searchsorted(ends, rows, "right")
         puts["is_reused"] = puts.duplicated([*MESSAGE, "source"]) | lacks_message_id(part)
@@ -213,11 +215,6 @@ def _find_counterparts(sources: Sequence[pa.Table]) -> Iterator[pd.DataFrame]:
         is_later_copy = same_message.cumcount() > 0
         has_reused_id = same_message["is_reused"].transform("any")
         yield puts[is_near & is_later_copy & ~has_reused_id]
-
-
-def _as_codes(rows: pa.Table, names: Sequence[str]) -> dict[str, Longs]:
-    """Replace some columns' values by integers, which pandas can group even if they are null."""
-    return {name: pc.index_in(rows[name], rows[name].unique()).to_numpy() for name in names}
 
 
 def is_listed(lake: Lake, keys: pa.Table, without: Sequence[str]) -> Mask:
@@ -470,9 +467,7 @@ def read_rows_in_period(
         return
     first, last = map(to_epoch_micros, period)
     # This only skips older files, so the rows are filtered by time below.
-    rows = lake.read_from(table, {c.PUT_TIME: first})
-    if without:
-        rows = rows.where(~F.coalesce(LOAD_ID, F.lit("")).isin(*without))
+    rows = without_loads(lake.read_from(table, {c.PUT_TIME: first}), without)
     rows = rows.where(_is_put_between(first, last)).select(*names)
     yield from collect_in_parts(rows, schema)
 
@@ -490,11 +485,11 @@ def _copies_of_repeats(sources: Sequence[pa.Table], is_copy: Mask) -> list[Longs
     occurs in its own source, apart from copies. `is_copy` marks those, in all sources.
     """
     keys = pa.concat_tables(sources)
-    ends = np.cumsum([source.num_rows for source in sources])
+    ends = table_ends(sources)
     hashes = _hash_all(keys, _hash_puts)
     copies = scratch_array(keys.num_rows)
     for rows, part in suspects_in_parts(keys, hashes):
-        puts = pd.DataFrame(_as_codes(part, IDENTITY))
+        puts = pd.DataFrame(as_codes(part, IDENTITY))
         puts["source"] = np.searchsorted(ends, rows, "right")
         puts["counts"] = ~is_copy[rows]
         same_in_source = puts.groupby([*IDENTITY, "source"], sort=False)["counts"]

@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.load.loaded.contents import (
     derive_load_id,
     is_same_file,
 )
-from clwl_spark.lakehouse.load.model import WHEN_WHOLE, LoadFile
+from clwl_spark.lakehouse.load.model import WHEN_WHOLE, LoadFile, times_of
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.rows import Row, group_by
@@ -146,20 +146,20 @@ class Problems:
 
         Call this before the rows are written, so that a kill cannot hide the problems.
         """
-        load_times = RecordTimes.spanning(file.times for file in files)
+        load_times = times_of(files)
         has_failed = not any(file.is_usable for file in files)
         rows: list[Row] = []
         for file in files:
             if file.is_usable:
                 by_kind = group_by(file.rejects, _kind_of_reject)
-                problems = [_rejection(kind, rejects) for kind, rejects in by_kind.items()]
+                problems = [rejection_cells(kind, rejects) for kind, rejects in by_kind.items()]
             elif self._is_left_over(file, has_known_files=has_known_files):
                 continue  # An earlier load has recorded this file's problem already.
             else:
                 kind = LoadProblem.FAILED if has_failed else LoadProblem.UNUSABLE
                 # A harmless file is recorded with no rejects, so that its ROWS is 0.
                 rejects = [] if has_lost_nothing(file) else file.rejects
-                problems = [_rejection(kind, rejects)]
+                problems = [rejection_cells(kind, rejects)]
             rows += [
                 _problem_row(file, self._period(file, load_times), problem) for problem in problems
             ]
@@ -329,7 +329,8 @@ def _overlap_rows(file: LoadFile) -> Iterator[Row]:
             yield _problem_row(file, period, problem | {REPEATS: load_id})
 
 
-def _rejection(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
+def rejection_cells(kind: LoadProblem, rejects: Sequence[LoadReject]) -> Row:
+    """Summarize some rejects for `load_problems`, by their number and most common reason."""
     reasons = Counter(reject.reason for reject in rejects)
     reason = max(reasons, key=reasons.__getitem__, default="")
     return {c.KIND: kind.value, ROWS: len(rejects), c.REASON: reason}

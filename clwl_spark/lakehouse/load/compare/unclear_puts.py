@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.load.compare.overlap import (
 )
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, current_loads
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
-from clwl_spark.lakehouse.load.model import LoadFile, share_a_period
+from clwl_spark.lakehouse.load.model import LoadFile, share_a_period, times_of
 from clwl_spark.lakehouse.load.remote_puts import puts_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -80,19 +80,20 @@ def describe_unclear_puts(lake: Lake, inputs: Sequence[LoadFile]) -> str:
     files = [file for file in inputs if file.times and file.counts.get(MESSAGES.name)]
     if not files:
         return ""
+    without_ids = [file for file in files if _is_table(file) and _may_lack_ids(file)]
     return (
         _describe_earlier_loads(lake, files)
-        or _describe_equal_rows(lake, files)
+        or _describe_equal_rows(lake, without_ids)
         or _describe_second_export(lake, files)
-        or _describe_traced_rows(lake, files)
+        or _describe_traced_rows(lake, files, without_ids)
     )
 
 
 def _describe_earlier_loads(lake: Lake, files: Sequence[LoadFile]) -> str:
     """Describe the first input that has unclear puts for a time that a stored load covers."""
     # A killed attempt may have listed these same inputs. A load without a file has generated puts.
-    own_ids = {file.load_id for file in files}
-    loads = [load for load in current_loads(lake) if load[FILE] and load[LOAD_ID] not in own_ids]
+    own = _names_by_load(files)
+    loads = [load for load in current_loads(lake) if load[FILE] and load[LOAD_ID] not in own]
     others = {
         file.load_id: {
             load[LOAD_ID]
@@ -103,13 +104,12 @@ def _describe_earlier_loads(lake: Lake, files: Sequence[LoadFile]) -> str:
         for file in files
     }
     suspects = [file for file in files if others[file.load_id]]
-    times = RecordTimes.spanning(file.times for file in suspects)
+    times = times_of(suspects)
     if times is None:
         return ""
     stored = read_puts(lake, set().union(*others.values()), times)
     puts = _new_puts(lake, suspects)
-    names = {load[LOAD_ID]: load[FILE] for load in loads}
-    names |= {file.load_id: file.name for file in files}
+    names = {load[LOAD_ID]: load[FILE] for load in loads} | own
 
     for shared in puts_in_covered_time(puts, stored):
         if shared.other_id in others[shared.load_id]:
@@ -136,12 +136,11 @@ def _describe_shared(shared: SharedPuts, names: dict[str, str], why: str) -> str
     )
 
 
-def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
-    """Describe two inputs of one command that have the same row without an ID.
+def _describe_equal_rows(lake: Lake, tables: Sequence[LoadFile]) -> str:
+    """Describe two tables of one command that have the same row without an ID.
 
     The parts of an export can be divided in any way, so a shared period means nothing here.
     """
-    tables = [file for file in files if _is_table(file) and _may_lack_ids(file)]
     if not share_a_period(tables):
         return ""
     rows = _new_puts(lake, tables).where(~_has_id()).groupBy(*_VALUES)
@@ -150,7 +149,7 @@ def _describe_equal_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
     row = equal.select("one", "other", c.QMGR, F.unix_micros(c.PUT_TIME).alias("time")).first()
     if row is None:
         return ""
-    names = {file.load_id: file.name for file in tables}
+    names = _names_by_load(tables)
     return (
         f"{names[row['one']]} and {names[row['other']]} have equal puts without a message ID, such "
         f"as one of {row[c.QMGR]} at {format_timestamp(from_epoch_micros(row['time']))}, so "
@@ -182,13 +181,12 @@ def describe_doubled_ids(puts: DataFrame, source: str) -> str:
     )
 
 
-def _describe_traced_rows(lake: Lake, files: Sequence[LoadFile]) -> str:
-    """Describe a table without IDs whose puts MQ's records in the same command may have too."""
+def _describe_traced_rows(lake: Lake, files: Sequence[LoadFile], tables: Sequence[LoadFile]) -> str:
+    """Describe one of the `tables` without IDs whose puts MQ's records among `files` may have."""
     records = [file for file in files if not _is_table(file)]
-    tables = [file for file in files if records and _is_table(file) and _may_lack_ids(file)]
-    if not tables:
+    if not (records and tables):
         return ""
-    names = {file.load_id: file.name for file in files}
+    names = _names_by_load(files)
     for shared in puts_in_covered_time(_new_puts(lake, tables), _new_puts(lake, records)):
         return (
             f"{names[shared.load_id]} and {names[shared.other_id]} both have puts of {shared.qmgr} "
@@ -348,6 +346,10 @@ def _rows_of(file: LoadFile) -> pa.Table:
     return rows if file.fields else rows.filter(~lacks_message_id(rows))
 
 
+def _names_by_load(files: Iterable[LoadFile]) -> dict[str, str]:
+    return {file.load_id: file.name for file in files}
+
+
 def _is_table(file: LoadFile) -> bool:
     return bool(file.fields or file.frames)
 
@@ -364,5 +366,6 @@ def _may_lack_ids(file: LoadFile) -> bool:
 
 
 def _period_text(first: int, last: int) -> str:
-    since, until = (format_timestamp(from_epoch_micros(time)) for time in (first, last))
+    since = format_timestamp(from_epoch_micros(first))
+    until = format_timestamp(from_epoch_micros(last))
     return f"from {since} to {until}"

@@ -6,7 +6,6 @@ load's name in REASON.
 """
 
 import hashlib
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple
 from datetime import UTC, date, datetime, timedelta
@@ -16,7 +15,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.coverage.feeds import times_of_days, whole_days
-from clwl_spark.lakehouse.load.compare.problems import Problems
+from clwl_spark.lakehouse.load.compare.problems import Problems, rejection_cells
 from clwl_spark.lakehouse.load.compare.unclear_puts import (
     SharedPuts,
     loads_during,
@@ -130,10 +129,8 @@ def store_rejects(lake: Lake, delivery: Delivery) -> list[Row]:
     # The rejects expire with the period's puts.
     file_times = {reject.file: delivery.period.start for reject in delivery.rejects}
     write_rejects(lake, delivery.rejects, file_times, transaction)
-    ((reason, _),) = Counter(reject.reason for reject in delivery.rejects).most_common(1)
-    return [
-        _problem(delivery.period, LoadProblem.INVALID, {loading.ROWS: len(rows), c.REASON: reason})
-    ]
+    details = rejection_cells(LoadProblem.INVALID, delivery.rejects)
+    return [_problem(delivery.period, LoadProblem.INVALID, details)]
 
 
 def overlap_problems(

@@ -51,7 +51,7 @@ from clwl_spark.lakehouse.load.write.frames import (
 )
 from clwl_spark.lakehouse.load.write.writing import write_loads, write_new_puts
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
-from clwl_spark.lakehouse.runs.staleness import changing_messages, recorded_changes
+from clwl_spark.lakehouse.runs.staleness import changing_messages, expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.summary.loads import repeat_doubt
@@ -62,7 +62,6 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, REPEATED_PUTS, TABLES, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
-from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 
@@ -176,8 +175,7 @@ def _find_change(
         change = FeedChange(period, survey.puts, difference.added, difference.removed)
     _check_removals(delivery, change)
     if survey.times:
-        expiries = recorded_changes(stored.lake, ChangeKind.EXPIRED)
-        horizon = max((expiry.put_time for expiry in expiries), default=None)
+        horizon = expired_before(stored.lake)
         if horizon and survey.times.first < horizon:
             raise NothingLoadedError(
                 f"{period.label} has puts from before {format_timestamp(horizon)}, where the "

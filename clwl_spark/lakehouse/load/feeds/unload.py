@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.load.feeds.problems import store_problems
 from clwl_spark.lakehouse.load.feeds.replace import remove_puts
 from clwl_spark.lakehouse.load.feeds.stored import StoredPeriod, compare
 from clwl_spark.lakehouse.load.linking.link import link_period
+from clwl_spark.lakehouse.load.loaded.contents import ids_of_loads
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.unload import UnloadSummary, unload
 from clwl_spark.lakehouse.load.write.writing import write_loads
@@ -106,7 +107,7 @@ def _mark_unloaded(stored: StoredPeriod) -> None:
         and period.start <= load[loading.SINCE]
         and load[loading.UNTIL] <= period.end
     ]
-    load_ids = [load[loading.LOAD_ID] for load in emptied]
+    load_ids = sorted(ids_of_loads(emptied))
     lake.delete(CLOSED_HANDLES.name, loading.LOAD_ID, *load_ids)
     # Other feeds no longer repeat these loads.
     problems = Problems.read(lake)

@@ -35,7 +35,13 @@ from clwl_spark.lakehouse.load.inputs.record_sources import (
     unzipped_head,
 )
 from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, RecordTimes, current_loads
-from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile, RemotePuts
+from clwl_spark.lakehouse.load.model import (
+    CountedFrame,
+    FileOptions,
+    LoadFile,
+    RemotePuts,
+    times_of,
+)
 from clwl_spark.lakehouse.load.read.file_reading import read_file
 from clwl_spark.lakehouse.load.read.identity import identifying_bytes
 from clwl_spark.lakehouse.load.records.parts import read_or_map
@@ -146,7 +152,7 @@ def _may_have_later_hops(lake: Lake, files: Sequence[LoadFile]) -> bool:
     Such a put can be a later hop unless it is older than all the files' puts, by more than clocks
     can differ.
     """
-    period = RecordTimes.spanning(file.times for file in files)
+    period = times_of(files)
     channel_loads = [load for load in current_loads(lake) if load[c.TABLE] == SIGHTINGS.name]
     channel_period = RecordTimes.spanning(map(RecordTimes.of, channel_loads))
     if not (period and channel_period):

@@ -16,7 +16,11 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.lakehouse.load.spool import spool_tables, table_slices, with_columns
+from clwl_spark.lakehouse.load.spool import (
+    change_in_slices,
+    with_columns,
+)
+from clwl_spark.lakehouse.load.stored_rows import existing_tables, same_names
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
@@ -47,8 +51,7 @@ def with_opens(puts: pa.Table, opens: pa.Table) -> pa.Table:
     if not opens.num_rows:
         return puts
     open_keys = _as_of_keys(opens.select([HANDLE_ID, c.OBJECT_NAME, OPENED_AT]))
-    completed = (_complete(part, opens, open_keys) for _, part in table_slices(puts))
-    return spool_tables(puts.schema, completed)
+    return change_in_slices(puts, lambda part: _complete(part, opens, open_keys))
 
 
 def _complete(puts: pa.Table, opens: pa.Table, open_keys: pd.DataFrame) -> pa.Table:
@@ -82,9 +85,8 @@ def store_opens(lake: Lake, opens: pa.Table) -> None:
         return
     # The puts are updated before the MQOPENs are stored, so that a retry after a kill still finds
     # these MQOPENs new.
-    for table in (OBSERVED_ROUTES, SIGHTINGS, MESSAGES):
-        if lake.exists(table.name):
-            _apply_opens(lake, table, new, stored)
+    for table in existing_tables(lake, (OBSERVED_ROUTES, SIGHTINGS, MESSAGES)):
+        _apply_opens(lake, table, new, stored)
     lake.create([OPEN_HANDLES])
     lake.append(OPEN_HANDLES.name, new)
 
@@ -100,7 +102,7 @@ def _apply_opens(lake: Lake, table: Table, new: pa.Table, stored: pa.Table) -> N
 
     first_put = pc.min(puts[c.PUT_TIME]).as_py()
     # The stored rows are found by their former open_id, which is in the column _OLD.
-    matching_columns = {column: column for column in _PUT} | {c.OPEN_ID: _OLD}
+    matching_columns = same_names(_PUT) | {c.OPEN_ID: _OLD}
     # Another program may have created `messages` without its optional columns.
     lake.create([table])
     with changing_messages(lake, first_put, "an MQOPEN was loaded after its puts"):

@@ -36,6 +36,7 @@ from clwl_spark.lakehouse.load.spool import (
     index_slices,
     scratch_array,
     spool_tables,
+    table_ends,
     table_slices,
     with_columns,
 )
@@ -204,8 +205,7 @@ def _link(tables: Sequence[pa.Table], since: int) -> Iterator[pa.Table]:
     puts = pa.concat_tables([_INPUT.empty_table(), *inputs])
     results, result_of_put = _link_by_bucket(puts, since)
 
-    table_ends = np.cumsum([table.num_rows for table in tables])
-    for result_rows in np.split(result_of_put, table_ends[:-1]):
+    for result_rows in np.split(result_of_put, table_ends(tables)[:-1]):
         slices = index_slices(len(result_rows))
         yield spool_tables(RESULT, (results.take(result_rows[some]) for some in slices))
 

@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.load.linking.link import link_loads
 from clwl_spark.lakehouse.load.linking.matching import own_hops
 from clwl_spark.lakehouse.load.linking.stored import rows_since
 from clwl_spark.lakehouse.load.spool import with_columns
+from clwl_spark.lakehouse.load.stored_rows import same_names
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_arrow
@@ -59,7 +60,7 @@ def prefer_records(lake: Lake, repeats: pa.Table) -> None:
     # A row of `repeated_puts` has the number of copies of its put.
     copies = F.count(F.lit(1)).over(Window.partitionBy(*_SAME))
     stored = checkpoint(stored.withColumn(COPIES, copies), on_disk=True)
-    matching_columns = {column: column for column in _SAME}
+    matching_columns = same_names(_SAME)
 
     # The stored rows become the repeats, and the records take their place and their put_seq.
     replacements = records.join(stored.select(*_SAME), _SAME, "left_semi")
@@ -97,7 +98,7 @@ def adopt_recorded_times(lake: Lake, records: DataFrame, since: int) -> None:
     ((first_changed,),) = moved.agg(F.min(F.unix_micros(F.least(time, _LISTED_TIME)))).collect()
     if first_changed is None:
         return
-    matching_columns = {name: name for name in MESSAGE} | {c.PUT_TIME: _LISTED_TIME}
+    matching_columns = same_names(MESSAGE) | {c.PUT_TIME: _LISTED_TIME}
     # A retry finds the puts in `messages`, so that table comes last.
     lake.update(REPEATED_PUTS.name, moved, matching_columns)
     with changing_messages(lake, from_epoch_micros(first_changed), _REASON):

@@ -22,7 +22,8 @@ from clwl_spark.lakehouse.load.loaded.numbering import (
     mark_late,
     read_last_puts,
 )
-from clwl_spark.lakehouse.load.spool import Mask, rows_where, spool_tables, with_columns
+from clwl_spark.lakehouse.load.spool import Mask, in_schema, rows_where, spool_tables, with_columns
+from clwl_spark.lakehouse.load.stored_rows import check_deletable, same_names, without_loads
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_arrow
@@ -30,7 +31,6 @@ from clwl_spark.spark.materialize import collect_in_parts
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID, ORIGIN_QMGR, POSITION
-from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 
 _INTERNAL: Final = r"^SYSTEM\.(INTER\.QMGR\.|CHANNEL\.SYNCQ$|CLUSTER\.COMMAND\.QUEUE$)"
@@ -97,9 +97,7 @@ def read_stored(
         # A sighting's previous put can be older by the longest transit time, and clocks can differ
         # too.
         rows = rows_since(lake, table, since - MAX_TRANSIT - 2 * MAX_SKEW)
-        rows = rows.dropna(subset=[c.QMGR, c.OBJECT_NAME])
-        if without:
-            rows = rows.where(~F.coalesce(LOAD_ID, F.lit("")).isin(*without))
+        rows = without_loads(rows.dropna(subset=[c.QMGR, c.OBJECT_NAME]), without)
         rows = ids.distinct().join(rows, c.MESSAGE_ID).select(*names)
         return spool_tables(schema, collect_in_parts(rows, schema))
 
@@ -166,7 +164,7 @@ class Corrections:
         changed = [rows for rows in (self.rerouted, self.removed, self.added) if rows.num_rows]
         if changed:
             tables = (MESSAGES, OBSERVED_ROUTES, SIGHTINGS)
-            lake.check_writable([table.name for table in tables], deletes=True)
+            check_deletable(lake, tables)
             lake.create(tables)
             since = min(pc.min(rows[c.PUT_TIME]).as_py() for rows in changed)
             with changing_messages(lake, since, "records of other queue managers were linked"):
@@ -205,12 +203,10 @@ def add_messages(lake: Lake, puts: pa.Table, pending: pa.Table | None = None) ->
         last_puts = _including_pending(last_puts, pending)
 
     rows = with_columns(puts, {c.PUT_SEQ: pa.nulls(count, pa.int64())})
-    if KEPT_VALUES not in rows.column_names:  # Only the rows of tables have it.
-        rows = with_columns(rows, {KEPT_VALUES: pa.nulls(count, pa.string())})
-    numbered = assign_put_seq(rows.select(MESSAGES.names), last_puts)
-    # Some puts are older than stored ones, so the routing results from those times on are stale.
-    if numbered.late:
-        mark_late(lake, numbered.late_times)
+    # Only the rows of tables have `kept_values`, so the others get nulls there.
+    numbered = assign_put_seq(in_schema(rows, MESSAGES.arrow(MESSAGES.names)), last_puts)
+    # If some puts are older than stored ones, the routing results from those times on are stale.
+    mark_late(lake, numbered.late_times)
     # An observed route refers to its message by put_seq.
     _set_put_seq(lake, numbered.rows)
     lake.append(MESSAGES.name, numbered.rows)
@@ -234,8 +230,7 @@ def _set_put_seq(lake: Lake, messages: pa.Table) -> None:
 
 def update_rows(lake: Lake, table: Table, rows: pa.Table, key: Sequence[str]) -> None:
     if rows.num_rows:
-        matching_columns = {column: column for column in key}
-        lake.update(table.name, frame_from_arrow(lake.spark, rows), matching_columns)
+        lake.update(table.name, frame_from_arrow(lake.spark, rows), same_names(key))
 
 
 def _changed(rows: pa.Table, values: pa.Table) -> pa.Table:

@@ -287,6 +287,11 @@ def current_loads(lake: Lake) -> list[dict[str, Any]]:
     return [load for load in loads if load[loading.UNLOADED_AT] is None]
 
 
+def ids_of_loads(loads: Iterable[Mapping[str, Any]]) -> set[str]:
+    """Return the load IDs of some rows of `loads`, which has several rows for one load."""
+    return {load[loading.LOAD_ID] for load in loads}
+
+
 def read_loaded_contents(lake: Lake) -> LoadedContents:
     """Read the hashes of the files that the lake has loaded, to recognize them again.
 

@@ -32,12 +32,13 @@ from clwl_spark.lakehouse.load.spool import (
     Longs,
     Mask,
     TableSpool,
+    change_in_slices,
     index_slices,
     repeated_keys,
     scratch_array,
-    spool_tables,
     table_slices,
 )
+from clwl_spark.lakehouse.load.stored_rows import check_deletable, existing_tables, same_names
 from clwl_spark.lakehouse.restate.restate import check_restatement, preview
 from clwl_spark.lakehouse.route.state_export import list_states
 from clwl_spark.lakehouse.runs.horizon import horizon
@@ -366,8 +367,7 @@ def prefix_restarted_rows(lake: Lake, rows: pa.Table, last: LastPuts) -> tuple[p
     restarts = _find_restarting_senders(lake, frame_from_arrow(lake.spark, keys), last)
     if not restarts.plain:
         return rows, Restarts()
-    parts = (_with_prefixes(part, restarts.plain) for _, part in table_slices(rows))
-    return spool_tables(rows.schema, parts), restarts
+    return change_in_slices(rows, lambda part: _with_prefixes(part, restarts.plain)), restarts
 
 
 def _reuses_stored_numbers(keys: pa.Table, last: LastPuts) -> bool:
@@ -503,8 +503,8 @@ def renumber_late(lake: Lake, restated_from: datetime | None) -> None:
     period = preview(lake, restated_from).period
     since = max(min(late_times), (period and period.since) or FIRST)
     # `messages` goes last, so that a retry after a kill finds the same moves.
-    tables = [table for table in (OBSERVED_ROUTES, MESSAGES) if lake.exists(table.name)]
-    lake.check_writable([table.name for table in tables], deletes=True)
+    tables = existing_tables(lake, (OBSERVED_ROUTES, MESSAGES))
+    check_deletable(lake, tables)
     check_restatement(lake)
     with changing_messages(lake, from_epoch_micros(since), _LATE_REASON):
         # Puts from a clock that is far ahead keep their numbers.
@@ -546,7 +546,7 @@ def _store_new_numbers(lake: Lake, tables: Sequence[Table], moved: DataFrame, si
     for table in tables:
         # Another program may have created `messages` without its optional columns.
         lake.create([table])
-        matching = {name: name for name in _PUT_KEY} | {c.PUT_SEQ: _OLD_PUT_SEQ}
+        matching = same_names(_PUT_KEY) | {c.PUT_SEQ: _OLD_PUT_SEQ}
         lake.update(table.name, moved, matching, TimeRanges.of([(since, END)]))
 
 

@@ -18,7 +18,7 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.load.spool import Mask, with_columns
+from clwl_spark.lakehouse.load.spool import Mask, as_codes, with_columns
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import CLOSED_AT, NEXT_OPEN_ID
 
@@ -47,7 +47,7 @@ def separate_opens(calls: pa.Table) -> pa.Table:
     if not is_close.any():
         return calls
     # Integer codes replace the values, so that pandas also groups the nulls.
-    codes = {name: pc.index_in(calls[name], calls[name].unique()) for name in _SCOPE}
+    codes = as_codes(calls, _SCOPE)
     rows = pa.table({**codes, c.PUT_TIME: calls[c.PUT_TIME].cast(pa.int64())}).to_pandas()
     rows = rows.sort_values(c.PUT_TIME, kind="stable")
     names_object = calls[c.OBJECT_NAME].is_valid().to_numpy()

@@ -9,7 +9,6 @@ columns _PUT, which are its queue manager, object name, object queue manager and
 columns `recorded_qmgr` and `recorded_object` show where MQ really sent it.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import product
@@ -23,7 +22,7 @@ from clwl_spark.lakehouse.load.compare.overlap import IDENTITY
 from clwl_spark.lakehouse.load.model import LoadFile
 from clwl_spark.lakehouse.load.read.record_files import append_rows, is_in_lake
 from clwl_spark.lakehouse.load.records.trace_puts import as_messages
-from clwl_spark.lakehouse.load.spool import Mask, spool_tables, table_slices, with_columns
+from clwl_spark.lakehouse.load.spool import Mask, change_in_slices, with_columns
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, PlanKind, QueueType, Reason
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
@@ -31,7 +30,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, cached_per_network
 from clwl_spark.routing.paths.put_plans import PutPlan
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.snapshots.catalog import (
     SnapshotRef,
     lake_semantics,
@@ -70,9 +69,7 @@ class Completion:
         if not (file.has_spans and self._refs):
             return
         for table in file.rows.keys() & {MESSAGES.name, REPEATED_PUTS.name}:
-            puts = file.rows[table]
-            parts = (self._addressed(part) for _, part in table_slices(puts))
-            file.rows[table] = spool_tables(puts.schema, parts)
+            file.rows[table] = change_in_slices(file.rows[table], self._addressed)
 
     def _addressed(self, puts: pa.Table) -> pa.Table:
         """Return the puts, with object_qmgr set for those that must have been replies.
@@ -191,11 +188,8 @@ class Completion:
         has_snapshot = pc.field(_SNAPSHOT) >= 0
         groups = rows.filter(selection & has_snapshot).group_by([_SNAPSHOT, *_PUT, *extra_columns])
 
-        by_snapshot = defaultdict(list)
-        for put in groups.aggregate([("row", "list")]).to_pylist():
-            snapshot_id = self._refs[put[_SNAPSHOT]].snapshot_id
-            by_snapshot[snapshot_id].append(put)
-        return by_snapshot
+        distinct = groups.aggregate([("row", "list")]).to_pylist()
+        return group_by(distinct, lambda put: self._refs[put[_SNAPSHOT]].snapshot_id)
 
 
 def _is_failed_application_put(routes: pa.Table) -> pa.ChunkedArray:

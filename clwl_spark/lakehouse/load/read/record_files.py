@@ -49,6 +49,7 @@ from clwl_spark.lakehouse.load.spool import (
     index_slices,
     rows_where,
     scratch_array,
+    table_ends,
     table_slices,
 )
 from clwl_spark.lakehouse.load.tabular.file_table import replace_surrogates
@@ -103,8 +104,7 @@ def _repeats_by_file(
     """Pair each file with a mask of its repeated rows for one lake table."""
     keys = [file.rows[table].select(IDENTITY) for file in files]
     is_repeat = _find_repeats(lake, table, pa.concat_tables(keys), bounds, without)
-    ends = np.cumsum(list(map(len, keys)))
-    return zip(files, np.split(is_repeat, ends[:-1]), strict=True)
+    return zip(files, np.split(is_repeat, table_ends(keys)[:-1]), strict=True)
 
 
 def _messages_of_spans(file: LoadFile) -> Longs:

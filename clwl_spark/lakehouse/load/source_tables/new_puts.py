@@ -31,7 +31,12 @@ from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.load.compare.changed_values import changed_values_warning
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id, with_aligned_times
 from clwl_spark.lakehouse.load.kept.columns import NO_VALUES, common_type
-from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, absolute_name, is_same_file
+from clwl_spark.lakehouse.load.loaded.contents import (
+    LoadedContents,
+    absolute_name,
+    ids_of_loads,
+    is_same_file,
+)
 from clwl_spark.lakehouse.load.model import (
     CountedFrame,
     FileOptions,
@@ -52,7 +57,7 @@ from clwl_spark.lakehouse.load.source_tables.table_history import History
 from clwl_spark.lakehouse.load.spool import rows_where
 from clwl_spark.lakehouse.load.tabular.file_table import LINES, UnreadableFileError
 from clwl_spark.lakehouse.runs.horizon import horizon
-from clwl_spark.lakehouse.runs.staleness import recorded_changes
+from clwl_spark.lakehouse.runs.staleness import expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.loads import describe_table_problem
@@ -63,7 +68,6 @@ from clwl_spark.tables import LOAD_REJECTS, MESSAGES, REPEATED_PUTS, SIGHTINGS, 
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.puts.mapping import COUNT, PUT_DATE
-from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import DAY, SECOND, to_epoch_micros
 
 Rows = TypeVar("Rows")
@@ -330,8 +334,8 @@ class TableReader(Generic[Rows]):
         if history.rewrites_rows:
             return False
         # Retention may have removed the lake's copies of them.
-        expiries = recorded_changes(self.lake, ChangeKind.EXPIRED)
-        if any(times.start < to_epoch_micros(expiry.put_time) for expiry in expiries):
+        expiry = expired_before(self.lake)
+        if expiry and times.start < to_epoch_micros(expiry):
             return False
         # A batch may have been written twice, and deleted once.
         if history.before_removals and has_equal_puts(written):
@@ -403,7 +407,7 @@ class TableReader(Generic[Rows]):
         return stored.select(*COMPARED)
 
     def _is_from_table(self) -> Column:
-        load_ids = sorted({load[loading.LOAD_ID] for load in self._table_loads})
+        load_ids = sorted(ids_of_loads(self._table_loads))
         is_from_table = F.col(loading.LOAD_ID).isin(load_ids)
         if any(load[loading.TRANSACTION_ID] is None for load in self._table_loads):
             # The rows of such a load have no load ID.

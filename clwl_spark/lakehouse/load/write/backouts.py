@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.load.linking.stored import add_messages, update_rows
 from clwl_spark.lakehouse.load.read.record_files import is_in_lake
 from clwl_spark.lakehouse.load.records.trace_puts import as_rows_of
 from clwl_spark.lakehouse.load.spool import with_columns
+from clwl_spark.lakehouse.load.stored_rows import check_deletable, existing_tables
 from clwl_spark.lakehouse.load.write.listed_backouts import LEAVING, remove_listed_puts
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
@@ -68,8 +69,8 @@ def apply_backouts(lake: Lake, new_loads: Sequence[str] = ()) -> None:
         return
     changed = _changed_puts(lake)
     if changed.num_rows:
-        tables = [table for table in _TABLES if lake.exists(table.name)]
-        lake.check_writable([table.name for table in tables], deletes=True)
+        tables = existing_tables(lake, _TABLES)
+        check_deletable(lake, tables)
         lake.create(tables)
         first_time = pc.min(changed[c.PUT_TIME]).as_py()
         with changing_messages(lake, first_time, "another trace shows how a unit of work ended"):

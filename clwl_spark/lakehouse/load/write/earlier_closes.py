@@ -10,6 +10,7 @@ the number -1.
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import numpy as np
@@ -20,7 +21,10 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.model import LoadFile
-from clwl_spark.lakehouse.load.spool import spool_tables, table_slices, with_columns
+from clwl_spark.lakehouse.load.spool import (
+    change_in_slices,
+    with_columns,
+)
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -83,8 +87,7 @@ def apply_earlier_closes(lake: Lake, files: Sequence[LoadFile]) -> None:
         file = call_files[number]
         of_file = next_ids.filter(pc.field(_FILE) == number)
         puts = file.rows[MESSAGES.name]
-        parts = (_with_next_ids(part, of_file) for _, part in table_slices(puts))
-        file.rows[MESSAGES.name] = spool_tables(puts.schema, parts)
+        file.rows[MESSAGES.name] = change_in_slices(puts, partial(_with_next_ids, changed=of_file))
 
 
 def _opens_and_closes(files: Sequence[LoadFile]) -> tuple[list[pa.Table], list[pa.Table]]:

@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.load.loaded.contents import (
     absolute_name,
     current_loads,
     derive_load_id,
+    ids_of_loads,
     load_transaction,
     read_loaded_contents,
 )
@@ -355,7 +356,7 @@ def finish_killed_loads(lake: Lake) -> None:
     ]
     if not written:
         return
-    load_ids = sorted({load[loading.LOAD_ID] for load in written})
+    load_ids = sorted(ids_of_loads(written))
     repeats = lake.read_or_empty(REPEATED_PUTS.name, loading.LOAD_ID, load_ids)
     # The repeats with a recorded destination are MQ's records, and replace the rows of tables.
     records = to_arrow(repeats.dropna(subset=[c.RECORDED_QMGR]))
