@@ -455,7 +455,7 @@ def _count_by_file(files: Sequence[LoadFile], new: NewPuts) -> None:
     repeats_by_load = {files[0].load_id: new.count(REPEATED_PUTS.name)}
     if len(files) > 1 and REPEATED_PUTS.name in new.tables:
         by_load = new.tables[REPEATED_PUTS.name].frame.groupBy(loading.LOAD_ID).count()
-        repeats_by_load = {row[loading.LOAD_ID]: row["count"] for row in by_load.collect()}
+        repeats_by_load = dict(by_load.collect())
     for file in files:
         file.repeated = repeats_by_load.get(file.load_id, 0)
         counts = {
@@ -555,7 +555,7 @@ class _Records:
     notes: TraceNotes
     links: LinkCounts
     corrections: Corrections | None
-    opens: pa.Table | None
+    opens: pa.Table
 
     def correct_lake(self, lake: Lake, pending: pa.Table) -> None:
         """Store the corrections to earlier loads' rows, and the handles that are still open.
@@ -565,13 +565,12 @@ class _Records:
         """
         if self.corrections is not None:
             self.corrections.write(lake, pending)
-        if self.opens is not None:
-            store_opens(lake, self.opens)
+        store_opens(lake, self.opens)
 
 
 def _parse_records(
     lake: Lake, inputs: Inputs, options: FileOptions, on_progress: OnProgress
-) -> tuple[TraceNotes, pa.Table | None]:
+) -> tuple[TraceNotes, pa.Table]:
     """Parse MQ's traces, events and statistics into each file's rows, and apply the time bounds.
 
     Return counts for the summary, and rows for `open_handles`.
@@ -606,7 +605,7 @@ def _deduplicate(
     files: Sequence[LoadFile],
     options: FileOptions,
     notes: TraceNotes,
-    opens: pa.Table | None,
+    opens: pa.Table,
 ) -> _Records:
     """Skip the puts that are already loaded, and give each file its load ID.
 

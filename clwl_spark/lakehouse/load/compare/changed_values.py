@@ -15,6 +15,7 @@ from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.model import LoadFile, LoadWarning
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.mq.text.plurals import counted
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables.routing import KEPT_VALUES
@@ -22,7 +23,7 @@ from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
 
 
 def changed_values_warning(name: str, count: int) -> LoadWarning:
-    puts = "1 loaded put has" if count == 1 else f"{count:,} loaded puts have"
+    puts = counted(count, "loaded put has", "loaded puts have")
     message = f"{puts} other values in the kept columns now. The lake keeps the first values"
     return LoadWarning(name, 0, message)
 

@@ -172,11 +172,11 @@ def _require_whole_table(file: LoadFile, period: FeedPeriod) -> None:
         )
     is_unusable = not (file.is_usable or has_lost_nothing(file))
     if file.rejects and (file.is_cut or is_unusable):
-        # The reject of an incomplete record is the last one.
-        reject = file.rejects[-1 if file.is_cut else 0]
+        reject = file.rejects[0]
         # A reject's reason ends with its own remedy.
         reason = reject.reason
         if file.is_cut:
+            reject = file.rejects[-1]  # The reject of an incomplete record is the last one.
             reason = "its last record is incomplete. Load it again when it is whole"
         raise NothingLoadedError(
             f"{period.label} is incomplete, so nothing was loaded. {reject.place}: {reason}"

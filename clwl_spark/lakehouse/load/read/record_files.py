@@ -57,7 +57,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.traffic.activity import OperationKind
 from clwl_spark.mq.traffic.read import RejectedRecord
-from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, SIGHTINGS
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OPEN_HANDLES, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import IS_BACKED_OUT
 from clwl_spark.tables.puts.cells import ReadOptions
@@ -288,13 +288,13 @@ def _add_part_rows(
 
 def add_traced_puts(
     lake: Lake, files: Sequence[LoadFile], operations: pa.Table
-) -> tuple[TraceNotes, pa.Table | None]:
+) -> tuple[TraceNotes, pa.Table]:
     """Derive messages and their destinations from activity trace, and attach them to their files.
 
     Those already stored are skipped. Return counts for the summary, and rows for `open_handles`.
     """
     if not operations.num_rows:
-        return TraceNotes(), None
+        return TraceNotes(), OPEN_HANDLES.arrow(OPEN_HANDLES.names).empty_table()
     trace = derive_traced_puts(operations, [file.name for file in files])
     # The MQOPEN of some puts came with an earlier load.
     opens = stored_opens(lake, trace.unopened_handles)

@@ -13,7 +13,7 @@ import hashlib
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import groupby, pairwise
+from itertools import pairwise
 from operator import itemgetter
 from typing import Any, Final
 
@@ -25,7 +25,7 @@ from clwl_spark.lakehouse.load.records.trace_puts import as_messages
 from clwl_spark.lakehouse.load.tabular.series import MESSAGE_ID_BYTES
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.traffic.records import ACCOUNTING, MAX_COUNT
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.tables import COUNTER_READINGS, OBSERVED_COUNTS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -169,8 +169,8 @@ def _by_reading_key(readings: pa.Table) -> dict[tuple[Any, ...], Row]:
 
 
 def _group_by_counter(readings: Mapping[Any, Row]) -> list[list[Row]]:
-    in_order = (readings[key] for key in sorted(readings))
-    return [list(history) for _, history in groupby(in_order, _counter_key)]
+    in_order = sorted(readings.values(), key=_reading_key)
+    return list(group_by(in_order, _counter_key).values())
 
 
 def _derive_all_counts(readings: Mapping[Any, Row]) -> dict[tuple[Any, ...], dict[str, Any]]:

@@ -36,6 +36,7 @@ from clwl_spark.lakehouse.load.spool import (
 from clwl_spark.mq.read.records import MAX_REJECT_TEXT
 from clwl_spark.mq.traffic.activity import FIELDS, ActivityEvent, OperationKind, Operations
 from clwl_spark.mq.traffic.read import RejectedRecord
+from clwl_spark.rows import pick
 from clwl_spark.tables.timestamps import SECOND, to_epoch_micros
 
 KIND = "kind"
@@ -140,7 +141,7 @@ def operations_table(
     columns[STARTED] = _event_starts(operations.events, columns)
     columns[OPENED_AT] = _opened_at(fields)
     columns[CONTEXT] = _put_context(fields)
-    table = pa.table([columns[name] for name in SCHEMA.names], schema=SCHEMA)
+    table = pa.table(pick(columns, SCHEMA.names), schema=SCHEMA)
     if not errors:
         return table, []
 
@@ -260,7 +261,7 @@ def _date_other_calls(
 
 def _reject_undated_failures(columns: Mapping[str, pa.Array], errors: RowErrors) -> None:
     """Report the failed MQOPENs for output that have no time, instead of losing them."""
-    calls = pa.table({name: columns[name] for name in (KIND, "reasoncode", "openoptions", TIME)})
+    calls = pa.table(pick(columns, (KIND, "reasoncode", "openoptions", TIME)))
     why = "the failed MQOPEN has no valid timestamp, or one without a time zone: use --time-zone"
     is_undated = calls[TIME].is_null().to_numpy()
     for row in np.flatnonzero(failed_opens(calls) & is_undated).tolist():
@@ -328,8 +329,6 @@ def _convert_column(name: str, values: Sequence[Any], errors: RowErrors) -> pa.A
     arrow_type = SCHEMA.field(name).type
     python_types = set(map(type, values))
     if python_types == {type(None)}:
-        if arrow_type == _NAME:
-            return pa.nulls(len(values), pa.string()).dictionary_encode()
         return pa.nulls(len(values), arrow_type)
     if arrow_type == _NAME:
         return _name_column(name, values, python_types, errors)
@@ -398,7 +397,7 @@ def _int32_column(
 def _parse_number(value: object) -> int | None:
     if isinstance(value, dict):
         # A constant has its number under "value", and a set of option flags under "options".
-        value = value["value"] if "value" in value else value.get("options")
+        value = value.get("value", value.get("options"))
     if value is None or type(value) is int:
         return value
     return _parse_number_text(str(value))
@@ -675,7 +674,7 @@ def _full_keys(calls: pa.Table, rows: Longs, connections: Connections) -> pa.Tab
     """
     keys = {"connection": connections.codes(calls), **_duplicate_keys(calls)}
     message_id = pc.if_else(pa.array(keys["is_exact"]), calls["msgid"], b"")
-    table = pa.table({name: pa.array(key) for name, key in keys.items()})
+    table = pa.table(keys)
     table = table.append_column("msgid", message_id).append_column("row", pa.array(rows))
 
     # Without a connection ID, positions repeat when a thread connects again. A call then needs an

@@ -334,8 +334,7 @@ def _record_ranges(
 ) -> Iterator[tuple[int, int]]:
     """Divide a range of bytes into ranges of whole records, each of about PART_BYTES."""
     while start < end:
-        earliest_stop = start + PART_BYTES
-        next_record = record_start.search(data, earliest_stop, end) if earliest_stop < end else None
+        next_record = record_start.search(data, start + PART_BYTES, end)
         stop = next_record.start() if next_record else end
         yield start, stop
         start = stop

@@ -555,9 +555,8 @@ class _TraceCollector:
         ids = np.where(opened >= 0, self._handles.ids[opened], 0)
         is_put = int_column(puts, KIND) == OperationKind.PUT
         without_open = np.flatnonzero(is_put & (opened < 0))
-        if len(without_open):
-            ids[without_open] = ids_without_open(puts, without_open)
-            self._unopened_handles.update(ids[without_open].tolist())
+        ids[without_open] = ids_without_open(puts, without_open)
+        self._unopened_handles.update(ids[without_open].tolist())
         return pa.array(ids, mask=~is_put)
 
     def _with_source(self, rows: pa.Table) -> pa.Table:
@@ -594,8 +593,8 @@ def _as_open_handles(opens: pa.Table, open_ids: Longs) -> pa.Table:
     """
     opens = opens.append_column(c.OPEN_ID, pa.array(open_ids))
     opens = opens.filter(_has_option(opens["openoptions"], MQOO_OUTPUT))
-    keys = row_tuples(opens.select(_HANDLE_KEY), np.arange(len(opens)))
-    handle_ids = [hash_to_open_id(*key) for key in keys]
+    # A later put that lacks its MQOPEN finds it by this ID.
+    handle_ids = ids_without_open(opens, np.arange(len(opens)))
 
     # A handle has the columns that a put with it would get, so each MQOPEN stands in for a put.
     puts = with_columns(opens, {KIND: np.full(len(opens), OperationKind.PUT.value)})

@@ -276,9 +276,12 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
     reports = list(map(_Report.from_json, _collect_json(converted, _REPORT)))
     reports.sort(key=attrgetter("partition"))
     totals: Counter[str] = Counter()
+    first_rows = {}
     for report in reports:
         if report.error:
             raise UnreadableFileError(report.error)
+        # The executors know a row only by its partition and its position in it.
+        first_rows[report.partition] = totals["rows"] + 1
         totals += report.totals
     if totals["rejects"] > limits.REJECTED_ROWS:
         (first,) = converted.select(_REJECT).dropna().limit(1).collect()
@@ -288,12 +291,6 @@ def _collect_converted(file: LoadFile, converted: DataFrame) -> None:
             f"loaded. The first error is: {reason}"
         )
 
-    # The executors know a row only by its partition and its position in it.
-    first_rows = {}
-    next_row = 1
-    for report in reports:
-        first_rows[report.partition] = next_row
-        next_row += report.totals["rows"]
     if totals["rejects"]:
         rejects = []
         for reject in _collect_json(converted, _REJECT):

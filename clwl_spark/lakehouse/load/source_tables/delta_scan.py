@@ -19,6 +19,7 @@ from deltalake import DeltaTable, QueryBuilder
 from deltalake.exceptions import DeltaError
 
 from clwl_spark.lakehouse.store.creation import LOG
+from clwl_spark.rows import without_empty, without_nulls
 from clwl_spark.spark.filesystem.locations import is_uri
 
 AddedFile = Mapping[str, Any]
@@ -100,12 +101,9 @@ def _creating_actions(table: DeltaTable) -> list[dict[str, Any]]:
     versions: dict[str, Any] = {
         "minReaderVersion": protocol.min_reader_version,
         "minWriterVersion": protocol.min_writer_version,
+        "readerFeatures": protocol.reader_features,
+        "writerFeatures": protocol.writer_features,
     }
-    if protocol.reader_features is not None:
-        versions["readerFeatures"] = protocol.reader_features
-    if protocol.writer_features is not None:
-        versions["writerFeatures"] = protocol.writer_features
-
     metadata = table.metadata()
     mapping = metadata.configuration.get(_COLUMN_MAPPING)
     description = {
@@ -113,9 +111,9 @@ def _creating_actions(table: DeltaTable) -> list[dict[str, Any]]:
         "format": {"provider": "parquet", "options": {}},
         "schemaString": table.schema().to_json(),
         "partitionColumns": metadata.partition_columns,
-        "configuration": {_COLUMN_MAPPING: mapping} if mapping else {},
+        "configuration": without_empty({_COLUMN_MAPPING: mapping}),
     }
-    return [{"protocol": versions}, {"metaData": description}]
+    return [{"protocol": without_nulls(versions)}, {"metaData": description}]
 
 
 def _with_absolute_paths(file: AddedFile, root: str) -> AddedFile:
