@@ -13,7 +13,7 @@ from typing import NamedTuple
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.backlogs.channels import DOWN, is_capture
+from clwl_spark.lakehouse.backlogs.channels import DOWN, is_capture, start_of_capture
 from clwl_spark.lakehouse.backlogs.corrections.trust import Trust
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.lakehouse.counts.dispositions import format_seconds
@@ -160,8 +160,8 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
         return basis
     # Messages have been held, so some from before the period may still wait, or may have failed
     # since the capture that was in force at its first put.
-    starts = [head.valid_from or 0 for head in captures if (head.valid_from or 0) <= first_put]
-    return _with_backlogs(lake, basis, max(starts, default=first_put), first_put)
+    capture_start = start_of_capture(catalog, first_put, default=first_put)
+    return _with_backlogs(lake, basis, capture_start, first_put)
 
 
 def _last_scrape(lake: Lake, last_put: datetime) -> int | None:

@@ -163,6 +163,15 @@ def is_capture(snapshot: SnapshotHead) -> bool:
     return snapshot.changed_tables is None
 
 
+def start_of_capture(catalog: SnapshotCatalog, time: int, default: int) -> int:
+    """Return the start of the last valid capture up to a time; `default` if there is none."""
+    for snapshot in reversed(catalog.valid):
+        start = snapshot.valid_from or 0
+        if is_capture(snapshot) and start <= time:
+            return start
+    return default
+
+
 def captured_backlogs(source: TableSource, catalog: SnapshotCatalog, after: int) -> list[Row]:
     """Return the status rows of later captures that show a channel down with unsent messages.
 

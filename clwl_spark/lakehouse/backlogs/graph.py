@@ -46,6 +46,7 @@ from clwl_spark.lakehouse.backlogs.rows import (
     ending_alike,
     ending_row,
     is_doubt,
+    rows_on,
     with_endings,
 )
 from clwl_spark.mq.algorithm.resolution import Request, binds_channel
@@ -1048,7 +1049,7 @@ def _rows_of_next_hop(rows: Sequence[Row], previous: Step | None) -> list[Row]:
     next_rows = [row for row in rows if row[HOP] == hop and row[HAPPENS]]
     if previous and previous.row[c.CHANNEL]:
         # After a cluster channel, the next hop is the one on that channel's destination.
-        return [row for row in next_rows if row[AT_QMGR] == previous.row[c.DEST_QMGR]]
+        return rows_on(previous.row[c.DEST_QMGR], next_rows)
     return next_rows
 
 

@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.backlogs.channels import (
     Crossings,
     captured_backlogs,
     is_capture,
+    start_of_capture,
 )
 from clwl_spark.lakehouse.backlogs.corrections.crossings import recorded_crossings
 from clwl_spark.lakehouse.backlogs.corrections.messages import Corrected, correct_messages
@@ -510,14 +511,14 @@ def _first_affected_put(
     while True:  # Going back can reach waits that had ended by the first guess.
         since = _start_of_exchanges(lake, catalog, since)
         guess = since
-        capture = _capture_before(catalog, since)
+        capture = start_of_capture(catalog, since, default=FIRST)
         waits = unsettled_waits(lake, capture, put_before=END)
         # Go back further if the snapshots after the guess change an earlier message's wait.
         restart = partial(_restart, rules, waits, since, has_new_evidence=has_new_evidence)
         since = plan_privately(restart, lake, rules.rule_set)
         # The search ends when the new time needs neither earlier exchanges nor an earlier capture.
         includes_exchanges = since == guess or since == _start_of_exchanges(lake, catalog, since)
-        if includes_exchanges and _capture_before(catalog, since) == capture:
+        if includes_exchanges and start_of_capture(catalog, since, default=FIRST) == capture:
             return since, waits
         has_new_evidence = False  # The first pass has gone as far back as that evidence reaches.
 
@@ -536,14 +537,6 @@ def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
         return start
     had_records = _has_results(lake, TimeRanges.of([(start, time)]))
     return start if had_records else time
-
-
-def _capture_before(catalog: SnapshotCatalog, time: int) -> int:
-    for snapshot in reversed(catalog.valid):
-        start = snapshot.valid_from or 0
-        if is_capture(snapshot) and start <= time:
-            return start
-    return FIRST
 
 
 def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:

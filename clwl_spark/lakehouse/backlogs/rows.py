@@ -7,7 +7,7 @@ snapshot at each position.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -117,6 +117,20 @@ def is_doubt(ending: Row) -> bool:
     return not ending[COPIES]
 
 
+def without_doubts(endings: Iterable[Row]) -> list[Row]:
+    return [ending for ending in endings if not is_doubt(ending)]
+
+
+def rows_on(qmgr: str, rows: Iterable[Row]) -> list[Row]:
+    """Return the hops or waits of a path that are on one queue manager."""
+    return [row for row in rows if row[AT_QMGR] == qmgr]
+
+
+def cells_of(row: Row, names: Iterable[str]) -> Row:
+    """Return some cells of a row, with null for those that it lacks."""
+    return {name: row.get(name) for name in names}
+
+
 def with_endings(row: Row, endings: Sequence[Row]) -> Row:
     """Return a copy of a hop that has other endings.
 
@@ -130,7 +144,7 @@ def with_endings(row: Row, endings: Sequence[Row]) -> Row:
     first = ranked[0] if ranked else {}
     worst = first if first.get(COPIES) else {}  # A doubt alone gives no final disposition.
     # FINAL are the columns that a hop repeats from its worst ending.
-    final_cells = {name: worst.get(name) for name in FINAL}
+    final_cells = cells_of(worst, FINAL)
     return row | final_cells | {ENDING_ID: first.get(ENDING_ID), ENDINGS: ranked}
 
 
@@ -229,7 +243,7 @@ def _event_rows(plan: ReleasePlan, event: Event, causes: Sequence[Row]) -> Itera
         # A second row names the outage that has filled the queue. It has the form of a wait,
         # although the message never got onto the queue.
         outage = causes[event.cause]
-        cells = {name: outage.get(name) for name in OUTAGE_CELLS}
+        cells = cells_of(outage, OUTAGE_CELLS)
         if step.wait:
             cells[NO_OTHER_ROUTE] = step.wait.cells.get(NO_OTHER_ROUTE)
         yield refused | cells | wait_cause(outage) | _wait_cells(WaitEnd.REFUSED, fails=True)
@@ -308,8 +322,7 @@ def ending_alike(row: Row, step: Step, ending: Row) -> Row:
     previous = [*step.endings, *step.copies]
     endings = [
         ending | {SUBSCRIPTION: copy[SUBSCRIPTION], COPIES: copy[COPIES]}
-        for copy in previous
-        if not is_doubt(copy)
+        for copy in without_doubts(previous)
     ]
     whole_message = ending | {SUBSCRIPTION: row.get(SUBSCRIPTION), COPIES: 1.0}
     doubts = list(filter(is_doubt, previous))

@@ -16,6 +16,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import outermost_times
+from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
@@ -68,9 +69,7 @@ class CoveredPeriod:
             "first_put": optional_timestamp(self.first_put),
             "last_put": optional_timestamp(self.last_put),
         }
-        if self.estimated_under:
-            document["estimated_under"] = self.estimated_under
-        return document
+        return document | without_empty({"estimated_under": self.estimated_under})
 
 
 def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
@@ -99,16 +98,16 @@ def period_of(rows: DataFrame, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
     A weighted row stands for the messages that were put between these two times. `span` is the
     period that was requested.
     """
-    (times,) = rows.agg(F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT))).collect()
-    first, last = (optional_datetime(micros) for micros in times)
-    return CoveredPeriod(span, first, last)
+    times = rows.agg(F.unix_micros(F.min(c.PUT_TIME)), F.unix_micros(F.max(LAST_PUT)))
+    ((first, last),) = times.collect()
+    return CoveredPeriod(span, optional_datetime(first), optional_datetime(last))
 
 
 def period_of_totals(totals: pa.Table, span: TimeSpan = ALL_TIME) -> CoveredPeriod:
     """Return the period of the outcomes in `Counts.totals`, without a query."""
     outcomes = totals.filter(pc.equal(totals[HOP], OUTCOME_HOP))
-    times = (pc.min(outcomes[FIRST_PUT]).as_py(), pc.max(outcomes[LAST_PUT]).as_py())
-    first, last = (optional_datetime(micros) for micros in times)
+    first = optional_datetime(pc.min(outcomes[FIRST_PUT]).as_py())
+    last = optional_datetime(pc.max(outcomes[LAST_PUT]).as_py())
     return CoveredPeriod(span, first, last)
 
 

@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.counts.quarantined import split_at_quarantines
 from clwl_spark.lakehouse.counts.reading import TOTAL_TIMES, Counts, weighted_columns
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
-from clwl_spark.mq.text.lists import join_names
+from clwl_spark.mq.text.lists import join_names, other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, End
 from clwl_spark.routing.arrow_rows import as_tuples
@@ -397,7 +397,7 @@ def _end_as_quarantined(counts: Counts) -> CompletedHops:
     """End all paths at their first hop as unknown, because an older snapshot has chosen them."""
     first_hops = _as_first_hops(counts.outcomes).withColumn(c.REASON, F.lit(0))
     hops, endings = _with_unfollowed_endings(first_hops, _quarantined_ending)
-    stored = [_HopGroup(*row) for row in as_tuples(to_arrow(_hop_counts(counts.hops)))]
+    stored = _as_groups(to_arrow(_hop_counts(counts.hops)))
     return CompletedHops(without_delay(hops), counts, endings, stored)
 
 
@@ -409,7 +409,7 @@ def _quarantined_ending(qmgr: str, _reason: int) -> Ending:
 
 
 def _complete_part(counts: Counts) -> CompletedHops:
-    groups = [_HopGroup(*row) for row in as_tuples(counts.totals.drop_columns(TOTAL_TIMES))]
+    groups = _as_groups(counts.totals.drop_columns(TOTAL_TIMES))
     stored = [group for group in groups if group.hop != OUTCOME_HOP]
     if not _lacks_hops(groups):
         return CompletedHops(counts.current, counts, (), stored)
@@ -440,7 +440,7 @@ def _missing_hops(counts: Counts) -> DataFrame:
     rows = _as_first_hops(counts.outcomes).union(next_hops).union(stored)
 
     keys = (*_OWED_HOP, *_FIRST_ROUTE)
-    others = [F.max(name).alias(name) for name in rows.columns if name not in (*keys, WEIGHT)]
+    others = [F.max(name).alias(name) for name in other_than(rows.columns, *keys, WEIGHT)]
     sums = rows.groupBy(*keys).agg(F.sum(WEIGHT).alias(WEIGHT), *others)
     return sums.where(F.col(WEIGHT) > 0).fillna(0, [c.REASON])
 
@@ -491,6 +491,10 @@ class _HopGroup(NamedTuple):
     put: Put | None = None
 
 
+def _as_groups(sums: pa.Table) -> list[_HopGroup]:
+    return [_HopGroup(*row) for row in as_tuples(sums)]
+
+
 def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:
     """Sum weighted hops by the first fields of `_HopGroup`, and by any further keys."""
     groups = hops.groupBy(c.SNAPSHOT_ID, HOP, ENDS, ENDING_ID, *keys)
@@ -510,7 +514,7 @@ def _group_hops_by_put(plans: DataFrame, collect: Collect, hops: DataFrame) -> l
     # Look up each first plan's put. A group without one gets blank names.
     put_names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, c.VIA, c.OBJECT_TYPE)
     put_columns = [F.coalesce(name, F.lit("")).alias(name) for name in put_names]
-    group_names = [name for name in counts.columns if name != c.PLAN_ID]
+    group_names = other_than(counts.columns, c.PLAN_ID)
     rows = counts.join(plans.select(c.PLAN_ID, *put_names), c.PLAN_ID, "left")
 
     groups = []

@@ -24,7 +24,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import read_topology
-from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.spark.frames import collect_dicts, frame_from_rows
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
@@ -71,7 +71,7 @@ def replan_hops(lake: TableSource, rows: Sequence[Row], rule_set: RuleSet) -> li
     catalog = snapshot_catalog(lake)
     heads = timeline_heads(catalog.refs)
     requests = [hop_request(row, heads) for row in rows]
-    existing = {snapshot.snapshot_id for snapshot in catalog.ordered}
+    existing = set(catalog.names)
     plannable = [request for request in dict.fromkeys(requests) if request.snapshot_id in existing]
     if not plannable:
         return [None] * len(rows)
@@ -124,4 +124,4 @@ def _hops_without_plans(counts: Counts, busiest: int | None) -> list[Row]:
         .orderBy(F.desc("rank"), c.PLAN_ID)
         .limit(busiest or _MAX_PLANS)
     )
-    return [row.asDict() for row in missing.collect()]
+    return collect_dicts(missing)

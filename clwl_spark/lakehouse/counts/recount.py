@@ -211,7 +211,7 @@ def _by_class(lake: Lake, times: TimeRanges, rows: DataFrame) -> DataFrame:
     `rows` are the outcomes and hops of `times`, with the columns of `_first_classes`.
     """
     used = lake.read_times(HOPS.name, times).where(F.col(HOP) == 1).select(CLASS_ID)
-    class_ids = [class_id for (class_id,) in used.distinct().collect() if class_id is not None]
+    class_ids = [class_id for (class_id,) in used.dropna().distinct().collect()]
     if not class_ids:
         return rows
 

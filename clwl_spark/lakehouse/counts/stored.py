@@ -68,9 +68,10 @@ def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
         extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
         rows = to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
     bounds = rows.group_by(c.PUT_TIME).aggregate([(FIRST_PUT, "min"), (LAST_PUT, "max")])
-    times = (bounds[name].cast(pa.int64()) for name in (f"{FIRST_PUT}_min", f"{LAST_PUT}_max"))
+    first_puts = bounds[f"{FIRST_PUT}_min"].cast(pa.int64()).to_pylist()
+    last_puts = bounds[f"{LAST_PUT}_max"].cast(pa.int64()).to_pylist()
     beyond = NEVER
-    for first_put, last_put in zip(*(column.to_pylist() for column in times), strict=True):
+    for first_put, last_put in zip(first_puts, last_puts, strict=True):
         # Messages without a put time count as the earliest.
         span = (FIRST, FIRST + 1) if first_put is None else (first_put, last_put + 1)
         used = TimeRanges.of([span])

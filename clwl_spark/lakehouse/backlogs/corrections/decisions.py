@@ -17,6 +17,7 @@ from clwl_spark.lakehouse.backlogs.corrections.rewriting import (
 )
 from clwl_spark.lakehouse.backlogs.corrections.sending import sent_by
 from clwl_spark.lakehouse.backlogs.corrections.shares import Exchange, keep_shares
+from clwl_spark.lakehouse.backlogs.rows import rows_on
 from clwl_spark.mq.vocabulary import Bind, Disposition, Reason
 from clwl_spark.routing.links.hops import OpenPaths, paths_by_snapshot
 from clwl_spark.routing.paths.model import Ending
@@ -30,7 +31,7 @@ from clwl_spark.tables.backlogs import (
     Evidence,
     Mismatch,
 )
-from clwl_spark.tables.hops import AT_QMGR, HOP
+from clwl_spark.tables.hops import HOP
 
 
 class Decision(NamedTuple):
@@ -181,7 +182,7 @@ def _without_overflow_doubts(path: Path, records: Records) -> Path:
     IS_OVER_LIMIT marks a wait whose transmission queue may have been full. The records show that
     each queue up to the last recorded put took the message.
     """
-    reached = [row[HOP] for row in path.hops if row[AT_QMGR] == records.last.qmgr]
+    reached = [row[HOP] for row in rows_on(records.last.qmgr, path.hops)]
     last_hop = max(reached, default=path.hops[-1][HOP])
     doubted = [wait for wait in path.waits if wait[IS_OVER_LIMIT] and wait[HOP] <= last_hop]
     if not doubted:

@@ -21,7 +21,14 @@ from clwl_spark.lakehouse.backlogs.corrections.crossings import (
     crossed_messages,
 )
 from clwl_spark.lakehouse.backlogs.corrections.decisions import Decision, decide
-from clwl_spark.lakehouse.backlogs.corrections.model import MAX_SKEW, Crossing, Group, Path, Records
+from clwl_spark.lakehouse.backlogs.corrections.model import (
+    MAX_SKEW,
+    Crossing,
+    Group,
+    Path,
+    Records,
+    real_hops,
+)
 from clwl_spark.lakehouse.backlogs.corrections.records import (
     PUT_KEY,
     RECORDS,
@@ -66,7 +73,7 @@ from clwl_spark.tables.backlogs import (
     Part,
 )
 from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
-from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HAPPENS, HOP
+from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HOP
 from clwl_spark.tables.timestamps import DAY, MINUTE
 
 _KEY: Final = "message_key"
@@ -328,9 +335,7 @@ def _read_paths(
 
     by_pair = {}
     for path_id, held_id in pairs:
-        # HAPPENS is false for a hop that only shows where the route leads after the message has
-        # stopped.
-        rows = held.get(held_id) or [row for row in as_put[path_id] if row[HAPPENS]]
+        rows = held.get(held_id) or real_hops(as_put[path_id])
         by_pair[path_id, held_id] = Path(rows, as_put[path_id], hosts)
     return by_pair
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, is_doubt
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS, is_doubt, rows_on, without_doubts
 from clwl_spark.lakehouse.counts.dispositions import stored_ending
 from clwl_spark.mq.vocabulary import Disposition, End, ObjectType, Reason, RouteSource
 from clwl_spark.routing.links.legs import NO_STATUS
@@ -124,6 +124,11 @@ def _next_put(puts: Sequence[RecordedPut], previous_qmgr: str) -> RecordedPut:
     return min(linked or after_gap or puts, key=lambda put: put.dest == put.qmgr)
 
 
+def real_hops(as_put: Sequence[Row]) -> list[Row]:
+    """Drop the rows of `paths` that only show where a route leads after the message has stopped."""
+    return [row for row in as_put if row[HAPPENS]]
+
+
 @dataclass(frozen=True, eq=False)
 class Path:
     """A predicted path. Its rows are like those of `held_paths`, each with its ENDINGS.
@@ -174,9 +179,9 @@ class Path:
     @cached_property
     def ending(self) -> Ending:
         """The last ending that is not a mere doubt; UNKNOWN if there is none."""
-        for ending in reversed(self._endings):
-            if not is_doubt(ending):
-                return stored_ending(ending)
+        endings = without_doubts(self._endings)
+        if endings:
+            return stored_ending(endings[-1])
         return Ending(Disposition.UNKNOWN, self.hops[-1][AT_QMGR])
 
     @cached_property
@@ -200,9 +205,7 @@ class Path:
 
     def without_waits(self) -> "Path":
         """Return the path as it was routed at the put."""
-        # HAPPENS is false for a hop that only shows where the route leads after the message has
-        # stopped.
-        return Path([row for row in self.as_put if row[HAPPENS]], self.as_put, self.hosts)
+        return Path(real_hops(self.as_put), self.as_put, self.hosts)
 
     def agreement(self, records: Records) -> tuple[bool, ...]:
         """Return a sort key that says how well this route agrees with the records.
@@ -222,7 +225,7 @@ class Path:
             return True
         # A wait counts too, because it has the route that a reallocated message was first given.
         rows = (*self.route, *self.waits)
-        return any(self._can_lead_to(put, row) for row in rows if row[AT_QMGR] == put.qmgr)
+        return any(self._can_lead_to(put, row) for row in rows_on(put.qmgr, rows))
 
     def _can_lead_to(self, put: RecordedPut, hop: Row) -> bool:
         # Through a queue manager alias, MQ can record the addressee instead of the gateway.
@@ -274,7 +277,7 @@ class Path:
             0,
             Reason.MSG_TOO_BIG_FOR_CHANNEL,
         )
-        is_reached = any(row[AT_QMGR] == put.qmgr for row in self.hops)
+        is_reached = bool(rows_on(put.qmgr, self.hops))
         return is_reached and not is_stopped and self.sends_like(put)
 
     def waits_like(self, records: Records) -> bool:
@@ -288,8 +291,8 @@ class Path:
             return True
         # Only the waits on the way to the last record's queue manager can have delayed that record.
         # DELAYED_UNTIL is the end of the last wait up to a hop.
-        visits = [row[HOP] for row in self.hops if row[AT_QMGR] == last.qmgr]
-        last_visit = visits[-1] if visits else math.inf
+        visits = rows_on(last.qmgr, self.hops)
+        last_visit = visits[-1][HOP] if visits else math.inf
         delays = [
             row.get(DELAYED_UNTIL)
             for row in self.hops

@@ -230,8 +230,10 @@ def _other_than(queue: Column, first_name: str) -> Column:
 
 
 def _put_text(**fields: Column) -> Column:
-    values = (fields.get(name, F.lit("")).cast("string") for name in RecordedPut._fields[1:])
-    return F.concat_ws(BETWEEN_FIELDS, c.QMGR, *(F.coalesce(value, F.lit("")) for value in values))
+    blank = F.lit("")
+    names = RecordedPut._fields[1:]
+    texts = (F.coalesce(fields.get(name, blank).cast("string"), blank) for name in names)
+    return F.concat_ws(BETWEEN_FIELDS, c.QMGR, *texts)
 
 
 def _refusals(lake: Lake, times: TimeRanges) -> DataFrame:

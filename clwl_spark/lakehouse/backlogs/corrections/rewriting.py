@@ -10,7 +10,14 @@ from itertools import pairwise
 from typing import Final
 
 from clwl_spark.lakehouse.backlogs.corrections.model import Group, Path, RecordedPut, Records
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, ending_row, is_doubt, with_endings
+from clwl_spark.lakehouse.backlogs.rows import (
+    ENDINGS,
+    cells_of,
+    ending_row,
+    is_doubt,
+    rows_on,
+    with_endings,
+)
 from clwl_spark.lakehouse.counts.dispositions import stored_ending
 from clwl_spark.mq.vocabulary import (
     Bind,
@@ -111,7 +118,7 @@ def _hops_to_last_record(path: Path, records: Records) -> list[Row]:
 
     # The last hop keeps only a delay that began before it.
     previous = passed[-1] if passed else {}
-    delay = {name: previous.get(name) for name in DELAY}
+    delay = cells_of(previous, DELAY)
     last = hops[-1] | delay | {HAPPENS: True, REACHED_AT: delay[DELAYED_UNTIL]}
     return [*passed, last]
 
@@ -150,7 +157,7 @@ def _continued_to(put: RecordedPut, hops: list[Row], route: list[Row]) -> list[R
 
 def _unpredicted_hop(before: Row, put: RecordedPut, queue: str) -> Row:
     """Build a hop without a route, which keeps the snapshots and delay of the hop `before`."""
-    kept = {name: before.get(name) for name in (c.SNAPSHOT_ID, ROUTED_UNDER, *DELAY)}
+    kept = cells_of(before, (c.SNAPSHOT_ID, ROUTED_UNDER, *DELAY))
     return {
         **dict.fromkeys(HELD_PATHS.names),
         **_NO_ROUTE,
@@ -382,7 +389,7 @@ def _with_recorded_delay(hops: Sequence[Row], waits: Sequence[Row], records: Rec
     them ends at its time, and the others are dropped. Later waits stay as they are.
     """
     # The last record describes the last hop on its queue manager, or else the path's last hop.
-    visits = [hop for hop in hops if hop[AT_QMGR] == records.last.qmgr]
+    visits = rows_on(records.last.qmgr, hops)
     recorded_hop = (visits or hops)[-1][HOP]
     earlier_waits = [wait for wait in waits if wait[HOP] < recorded_hop]
     later_waits = [wait for wait in waits if wait[HOP] >= recorded_hop]

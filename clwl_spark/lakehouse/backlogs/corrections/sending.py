@@ -14,8 +14,8 @@ from clwl_spark.lakehouse.backlogs.rows import (
     ENDINGS,
     ending_row,
     has_failure,
-    is_doubt,
     with_endings,
+    without_doubts,
 )
 from clwl_spark.mq.vocabulary import Disposition, End, Via
 from clwl_spark.routing.links.hops import OpenPaths
@@ -116,7 +116,7 @@ def _onward(path: Path, hop: Row, wait: Row, length: int, paths: Paths) -> Itera
         yield from _until_stopped(later_hops, wait[WAIT_CHANNEL], length, paths)
     else:
         # An ordinary message has one such ending, and a publication has one for each subscriber.
-        copies = [copy for copy in hop[ENDINGS] if not is_doubt(copy)]
+        copies = without_doubts(hop[ENDINGS])
         endings = [ending_row(_beyond(paths, hop, wait, copy, length), copy) for copy in copies]
         yield with_endings(hop, endings)
 
