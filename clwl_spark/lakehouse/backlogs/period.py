@@ -181,7 +181,7 @@ class EarlierWaits:
         return not all(
             any(row[DISPOSITION] == Disposition.WAITING and not is_doubt(row) for row in rows)
             and not any(row[SUBSCRIPTION] for row in rows)
-            for rows in (endings[ending_id] for ending_id in ending_ids.to_pylist())
+            for rows in pick(endings, ending_ids.to_pylist()).values()
         )
 
     def _start_of_overflow_doubt(self, since: int) -> int:

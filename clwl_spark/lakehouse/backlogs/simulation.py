@@ -272,8 +272,8 @@ class Simulation:
             for step in kind.steps:
                 self._put(step, last_wait=0)
 
-        indexes = (np.arange(part.start, part.stop) for part in chunks(start, end))
-        self._state.for_each((part << KIND_BITS for part in indexes), put)
+        entries = (np.arange(part.start, part.stop) << KIND_BITS for part in chunks(start, end))
+        self._state.for_each(entries, put)
 
     @property
     def _message_kind(self) -> MessageKind:

@@ -87,8 +87,8 @@ def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
         return period_of(lake.read_or_empty(table).select(*first_and_last), lake.span)
 
     # The log's statistics show which files can have the first and the last put.
-    ends = [lake.read_times(table, times) for times in outermost_times(lake, table)]
-    put_times = (rows.select(*first_and_last) for rows in ends)
+    ends = outermost_times(lake, table)
+    put_times = (lake.read_times(table, times).select(*first_and_last) for times in ends)
     return period_of(reduce(DataFrame.union, put_times))
 
 

@@ -397,7 +397,7 @@ def _end_as_quarantined(counts: Counts) -> CompletedHops:
     """End all paths at their first hop as unknown, because an older snapshot has chosen them."""
     first_hops = _as_first_hops(counts.outcomes).withColumn(c.REASON, F.lit(0))
     hops, endings = _with_unfollowed_endings(first_hops, _quarantined_ending)
-    stored = _as_groups(to_arrow(_hop_counts(counts.hops)))
+    stored = [_HopGroup(*row) for row in as_tuples(to_arrow(_hop_counts(counts.hops)))]
     return CompletedHops(without_delay(hops), counts, endings, stored)
 
 
@@ -409,7 +409,7 @@ def _quarantined_ending(qmgr: str, _reason: int) -> Ending:
 
 
 def _complete_part(counts: Counts) -> CompletedHops:
-    groups = _as_groups(counts.totals.drop_columns(TOTAL_TIMES))
+    groups = [_HopGroup(*row) for row in as_tuples(counts.totals.drop_columns(TOTAL_TIMES))]
     stored = [group for group in groups if group.hop != OUTCOME_HOP]
     if not _lacks_hops(groups):
         return CompletedHops(counts.current, counts, (), stored)
@@ -489,10 +489,6 @@ class _HopGroup(NamedTuple):
     ending_id: int | None
     rows: int
     put: Put | None = None
-
-
-def _as_groups(sums: pa.Table) -> list[_HopGroup]:
-    return [_HopGroup(*row) for row in as_tuples(sums)]
 
 
 def _hop_counts(hops: DataFrame, *keys: Column) -> DataFrame:

@@ -131,10 +131,7 @@ class _CheckedInput:
 
 @releasing_pages()
 def load(
-    lake: Lake,
-    paths: Sequence[Location],
-    options: FileOptions,
-    on_progress: OnProgress,
+    lake: Lake, paths: Sequence[Location], options: FileOptions, on_progress: OnProgress
 ) -> LoadSummary:
     """Parse files of puts, traces, events or statistics, and store what is new in Delta tables.
 
@@ -173,11 +170,7 @@ def load(
 
 
 def _read_and_check(
-    lake: Lake,
-    sources: RecordSources,
-    folder: Path,
-    options: FileOptions,
-    on_progress: OnProgress,
+    lake: Lake, sources: RecordSources, folder: Path, options: FileOptions, on_progress: OnProgress
 ) -> _CheckedInput:
     """Read what is new in the files and tables, and raise unless it can be loaded.
 
@@ -268,10 +261,7 @@ def _warn_of_columns_not_kept(
 
 
 def _store(
-    lake: Lake,
-    checked: _CheckedInput,
-    options: FileOptions,
-    on_progress: OnProgress,
+    lake: Lake, checked: _CheckedInput, options: FileOptions, on_progress: OnProgress
 ) -> LoadSummary:
     """Number and write the new rows, unless it is a dry run."""
     inputs = checked.inputs
@@ -384,10 +374,7 @@ def _check_large(
 
 
 def _prepare_large(
-    lake: Lake,
-    files: Sequence[LoadFile],
-    survey: PutSurvey | None,
-    options: FileOptions,
+    lake: Lake, files: Sequence[LoadFile], survey: PutSurvey | None, options: FileOptions
 ) -> NewPuts:
     """Separate the executors' puts that the lake already has, and give the others their put_seq."""
     first_file = files[0]
@@ -515,10 +502,7 @@ class _NewRows:
 
 
 def _prepare_rows(
-    lake: Lake,
-    files: Sequence[LoadFile],
-    loaded: LoadedContents,
-    options: FileOptions,
+    lake: Lake, files: Sequence[LoadFile], loaded: LoadedContents, options: FileOptions
 ) -> _NewRows:
     """Compute the table rows that `clwl load` will store, without writing.
 
@@ -601,11 +585,7 @@ def _parse_records(
 
 
 def _deduplicate(
-    lake: Lake,
-    files: Sequence[LoadFile],
-    options: FileOptions,
-    notes: TraceNotes,
-    opens: pa.Table,
+    lake: Lake, files: Sequence[LoadFile], options: FileOptions, notes: TraceNotes, opens: pa.Table
 ) -> _Records:
     """Skip the puts that are already loaded, and give each file its load ID.
 

@@ -450,11 +450,6 @@ def earlier_loads_of(files: Iterable[LoadFile]) -> list[str]:
     return [load_id for file in files for load_id in file.part.earlier_loads]
 
 
-def times_of(files: Iterable[LoadFile]) -> RecordTimes | None:
-    """Return the period of some files' valid records; None if none has a time."""
-    return RecordTimes.spanning(file.times for file in files)
-
-
 def share_a_period(files: Iterable[LoadFile]) -> bool:
     periods = sorted(file.times for file in files if file.times)
     return any(earlier.overlaps(later) for earlier, later in pairwise(periods))

@@ -143,17 +143,12 @@ def unload(lake: Lake, targets: Sequence[str], *, dry_run: bool = False) -> Unlo
         problems.delete(dismissed)
     # A doubt that a file repeats several loads has a row for each, with that load in REPEATS. They
     # are all dismissed together, but only the row that the user named is listed.
-    return replace(
-        summary,
-        loads={
-            **summary.loads,
-            **{
-                problem[loading.PROBLEM_ID]: problem[loading.FILE]
-                for problem in dismissed
-                if problem[loading.PROBLEM_ID] in targets or not problem[loading.REPEATS]
-            },
-        },
-    )
+    listed = {
+        problem[loading.PROBLEM_ID]: problem[loading.FILE]
+        for problem in dismissed
+        if problem[loading.PROBLEM_ID] in targets or not problem[loading.REPEATS]
+    }
+    return replace(summary, loads={**summary.loads, **listed})
 
 
 def _unload_rows(
@@ -223,11 +218,9 @@ def _plan_removal(lake: Lake, load_ids: Sequence[str], heirs: Mapping[str, str])
     # An heir takes all messages of its load. Any other message stays only if another load supplied
     # it.
     messages_without_heir = lake.read_or_empty(MESSAGES.name, loading.LOAD_ID, without_heir)
-    staying = (
-        _supplied_by_others(lake, messages_without_heir, without_heir)
-        if count and without_heir
-        else None
-    )
+    staying = None
+    if count and without_heir:
+        staying = _supplied_by_others(lake, messages_without_heir, without_heir)
     staying_count = 0 if staying is None else staying.count()
     inherited = messages.where(F.col(loading.LOAD_ID).isin(*heirs)).count() if heirs else 0
     kept = staying_count + inherited

@@ -107,11 +107,7 @@ class Corrected(NamedTuple):
 
 
 def correct_messages(
-    lake: Lake,
-    rule_set: RuleSet,
-    since: int,
-    paths: pa.Table,
-    held: DataFrame | None,
+    lake: Lake, rule_set: RuleSet, since: int, paths: pa.Table, held: DataFrame | None
 ) -> Corrected:
     """Apply the records to the puts from a time on.
 

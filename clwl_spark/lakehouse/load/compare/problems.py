@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.load.loaded.contents import (
     derive_load_id,
     is_same_file,
 )
-from clwl_spark.lakehouse.load.model import WHEN_WHOLE, LoadFile, times_of
+from clwl_spark.lakehouse.load.model import WHEN_WHOLE, LoadFile
 from clwl_spark.lakehouse.load.tabular.file_table import LoadReject
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.rows import Row, group_by
@@ -146,7 +146,7 @@ class Problems:
 
         Call this before the rows are written, so that a kill cannot hide the problems.
         """
-        load_times = times_of(files)
+        load_times = RecordTimes.spanning(file.times for file in files)
         has_failed = not any(file.is_usable for file in files)
         rows: list[Row] = []
         for file in files:
@@ -194,13 +194,12 @@ class Problems:
         loads_of_puts = {load[LOAD_ID] for load in loads if load[c.TABLE] == MESSAGES.name}
         # A file can have the right name and period, and still be another export than the damaged
         # one.
-        self.delete(
-            [
-                row
-                for row, version in product(self.stored, versions)
-                if _corrects(version, row) and not _is_other_export(version, row, loads_of_puts)
-            ]
-        )
+        corrected = [
+            row
+            for row, version in product(self.stored, versions)
+            if _corrects(version, row) and not _is_other_export(version, row, loads_of_puts)
+        ]
+        self.delete(corrected)
 
     def dismissible(self, target: str) -> list[Row]:
         """Return the problems that `clwl unload TARGET` dismisses.

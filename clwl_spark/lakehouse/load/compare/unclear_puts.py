@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.load.compare.overlap import (
 )
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, current_loads
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
-from clwl_spark.lakehouse.load.model import LoadFile, share_a_period, times_of
+from clwl_spark.lakehouse.load.model import LoadFile, share_a_period
 from clwl_spark.lakehouse.load.remote_puts import puts_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -104,7 +104,7 @@ def _describe_earlier_loads(lake: Lake, files: Sequence[LoadFile]) -> str:
         for file in files
     }
     suspects = [file for file in files if others[file.load_id]]
-    times = times_of(suspects)
+    times = RecordTimes.spanning(file.times for file in suspects)
     if times is None:
         return ""
     stored = read_puts(lake, set().union(*others.values()), times)

@@ -27,19 +27,12 @@ from clwl_spark.lakehouse.load.dataframes.fingerprint import (
 )
 from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import INTEGERS, KeptColumn, require_fields
-from clwl_spark.lakehouse.load.loaded.contents import (
-    NewPart,
-    current_loads,
-    derive_load_id,
-)
+from clwl_spark.lakehouse.load.loaded.contents import NewPart, current_loads, derive_load_id
 from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile
 from clwl_spark.lakehouse.load.read.put_tables import add_table_puts
 from clwl_spark.lakehouse.load.source_tables.catalog_tables import add_frame_puts
 from clwl_spark.lakehouse.load.tabular.file_table import FileTable
-from clwl_spark.lakehouse.load.write.frames import (
-    PutSurvey,
-    survey_senders,
-)
+from clwl_spark.lakehouse.load.write.frames import PutSurvey, survey_senders
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.intake.entrance import require_columns, stated_fields

@@ -15,7 +15,8 @@ from clwl_spark.lakehouse.load.inputs.record_sources import (
     NothingLoadedError,
     RecordSources,
     SourceFile,
-    first_bytes,
+    read_bytes,
+    size_of,
 )
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.model import LoadFile
@@ -23,7 +24,7 @@ from clwl_spark.lakehouse.load.tabular.formats import is_text
 from clwl_spark.mq.text.archives import HEAD_BYTES, detect_container
 from clwl_spark.mq.text.markers import is_marker_of_size, is_unfinished
 from clwl_spark.spark.filesystem.locations import Location, StorePath
-from clwl_spark.spark.filesystem.store_inputs import StoreFile, find_file, in_threads, list_below
+from clwl_spark.spark.filesystem.store_inputs import find_file, in_threads, list_below
 
 _SUCCESS: Final = "_SUCCESS"
 _TABLE_SUFFIXES: Final = frozenset({".csv", ".tsv", ".parquet", ".arrow", ".feather", ".xlsx"})
@@ -135,17 +136,12 @@ def _suffix(name: str) -> str:
 
 def _is_cut(source: SourceFile) -> bool:
     """Return whether a CSV file ends within its last value. The reader finds any other cut."""
-    if isinstance(source, StoreFile):
-        tail = source.read(max(source.size - _SAMPLE_BYTES, 0), _SAMPLE_BYTES)
-    else:
-        with source.open("rb") as file:
-            file.seek(max(source.stat().st_size - _SAMPLE_BYTES, 0))
-            tail = file.read()
+    tail = read_bytes(source, max(size_of(source) - _SAMPLE_BYTES, 0), _SAMPLE_BYTES)
     # Without its zero bytes, UTF-16 has the delimiters and line ends of ASCII.
     text = tail.replace(b"\0", b"").decode("latin-1")
     if text.endswith(("\n", "\r", '"', "}", "]")):
         return False
-    head = first_bytes(source, HEAD_BYTES)
+    head = read_bytes(source, 0, HEAD_BYTES)
     return is_text(head) and not detect_container(head) and ends_within_value(text)
 
 

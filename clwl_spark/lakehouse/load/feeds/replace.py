@@ -12,9 +12,8 @@ Source: CONTRACT, "Feeds".
 
 import uuid
 from contextlib import nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import NamedTuple
 
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
@@ -36,7 +35,6 @@ from clwl_spark.lakehouse.load.feeds.stored import PUT_TABLES, Difference, Store
 from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import store_types
 from clwl_spark.lakehouse.load.linking.link import link_period
-from clwl_spark.lakehouse.load.loaded.contents import RecordTimes
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
 from clwl_spark.lakehouse.load.model import LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
@@ -65,21 +63,17 @@ from clwl_spark.tables.loading import LoadProblem
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 
 
-class _Survey(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class _Survey(PutSurvey):
     """Totals of a delivery.
 
     Attributes:
-        numbered: puts that have a put_seq.
         outside: puts that are not in the period.
         of_channels: puts that a receiving channel made.
         with_route: puts that have a recorded route.
         without_id: puts that have no message ID.
     """
 
-    by_sender: PutSurvey
-    times: RecordTimes | None
-    puts: int
-    numbered: int
     outside: int = 0
     of_channels: int = 0
     with_route: int = 0
@@ -87,13 +81,13 @@ class _Survey(NamedTuple):
 
     @property
     def has_ids(self) -> bool:
-        return self.by_sender.period_with_ids is not None
+        return self.period_with_ids is not None
 
     @property
     def ignored_columns(self) -> set[str]:
         """The columns not to compare, because the lake fills them in if a delivery does not."""
         columns = set()
-        if self.numbered != self.puts:
+        if self.needs_numbers:
             columns.add(c.PUT_SEQ)
         if not self.with_route:
             columns.add(c.RECORDED_ROUTE)
@@ -114,7 +108,7 @@ def replace_period(
     period = delivery.period
     survey = _survey(delivery)
     _check_rows(delivery, survey)
-    rows = survey.puts
+    rows = survey.rows
     distinct = without_repeated_ids(delivery.puts) if survey.has_ids and not keep_repeated else None
     if not keep_repeated and (distinct is not None or survey.without_id):
         problem = describe_second_export(delivery)
@@ -125,11 +119,11 @@ def replace_period(
             raise NothingLoadedError(problem)
         delivery = replace(delivery, puts=distinct)
         survey = _survey(delivery)
-    copies = rows - survey.puts
+    copies = rows - survey.rows
     with (
         nullcontext() if dry_run else exclusively(lake, PATIENCE),
         # For few rows, Spark is faster with few tasks and without code generation.
-        interpreting(lake.spark) if survey.puts <= ONE_TASK_ROWS else nullcontext(),
+        interpreting(lake.spark) if survey.rows <= ONE_TASK_ROWS else nullcontext(),
     ):
         stored = StoredPeriod.read(lake, period)
         # A put that another source has supplied too is stored with that source's time. It takes
@@ -167,12 +161,12 @@ def _find_change(
     The difference is None if the feed has no load in the period yet.
     """
     period = delivery.period
-    change = FeedChange(period, survey.puts, added=survey.puts, removed=0)
+    change = FeedChange(period, survey.rows, added=survey.rows, removed=0)
     difference = None
     # These are the feed's earlier loads that overlap the period. Without any, every put is new.
     if stored.load_ids:
         difference = compare(stored, delivery.puts, survey.ignored_columns)
-        change = FeedChange(period, survey.puts, difference.added, difference.removed)
+        change = FeedChange(period, survey.rows, difference.added, difference.removed)
     _check_removals(delivery, change)
     if survey.times:
         horizon = expired_before(stored.lake)
@@ -224,8 +218,8 @@ def _survey(delivery: Delivery) -> _Survey:
     has_id = F.coalesce(has_message_id(), F.lit(False))
     flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
     survey = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
-    # `sums` has the total of each flag, in the same order, unless there are no puts.
-    return _Survey(survey, survey.times, survey.rows, survey.numbered, *survey.sums)
+    # `sums` has the total of each flag, in the same order.
+    return _Survey(survey.senders, survey.sums, *survey.sums)
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:
@@ -237,7 +231,7 @@ def _check_rows(delivery: Delivery, survey: _Survey) -> None:
             first, last = map(format_timestamp, survey.times)
             actual_times = f"their times run from {first} to {last}"
         raise NothingLoadedError(
-            f"{period.label} has {survey.outside:,} of {survey.puts:,} puts outside its period, "
+            f"{period.label} has {survey.outside:,} of {survey.rows:,} puts outside its period, "
             f"from {format_timestamp(period.start)} until {format_timestamp(period.end)} "
             f"({actual_times}), so nothing was loaded. Select only the period's rows, or correct "
             f"--period. Its dates are in the lake's time zone, {period.zone}"
@@ -287,7 +281,7 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
         c.TABLE: MESSAGES.name,
         loading.BYTES: 0,
         loading.FILE: period.label,
-        loading.ROWS: survey.puts,
+        loading.ROWS: survey.rows,
         loading.LOAD_ID: period.load_id,
         loading.TRANSACTION_ID: period.load_id,
         loading.SINCE: period.start,
@@ -397,7 +391,7 @@ def _has_repeats_of_others(stored: StoredPeriod, times: TimeRanges) -> bool:
 def _add_puts(
     stored: StoredPeriod,
     delivery: Delivery,
-    survey: _Survey,
+    survey: PutSurvey,
     difference: Difference | None,
     *,
     keep_repeated: bool,
@@ -405,20 +399,19 @@ def _add_puts(
     """Append the delivered puts of the instants that differ, or all if nothing was stored."""
     lake = stored.lake
     puts = delivery.puts
-    by_sender = survey.by_sender
     # The lake already has exactly these puts.
     if difference and not difference.times:
         return NewPuts()
     if difference:
         puts = checkpoint(difference.select(puts), on_disk=True)
-        by_sender = survey_senders(puts)
+        survey = survey_senders(puts)
     # There is nothing to append: the delivery is empty, or only removes puts.
-    if not by_sender.rows:
+    if not survey.rows:
         return NewPuts()
     new = prepare_new_puts(
         lake,
         puts,
-        by_sender,
+        survey,
         delivery.period.load_id,
         keep_repeated=keep_repeated,
         earlier_loads=stored.load_ids,

@@ -30,18 +30,13 @@ from clwl_spark.lakehouse.backlogs.corrections.model import MAX_SKEW
 from clwl_spark.lakehouse.load.compare.overlap import MESSAGE, has_message_id, lacks_message_id
 from clwl_spark.lakehouse.load.inputs.record_sources import (
     SourceFile,
-    first_bytes,
     on_disk,
+    read_bytes,
+    size_of,
     unzipped_head,
 )
 from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, RecordTimes, current_loads
-from clwl_spark.lakehouse.load.model import (
-    CountedFrame,
-    FileOptions,
-    LoadFile,
-    RemotePuts,
-    times_of,
-)
+from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile, RemotePuts
 from clwl_spark.lakehouse.load.read.file_reading import read_file
 from clwl_spark.lakehouse.load.read.identity import identifying_bytes
 from clwl_spark.lakehouse.load.records.parts import read_or_map
@@ -55,7 +50,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.archives import detect_container
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.locations import store_kind, without_secrets
-from clwl_spark.spark.filesystem.store_inputs import StoreFile, in_threads
+from clwl_spark.spark.filesystem.store_inputs import in_threads
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, SIGHTINGS
 from clwl_spark.tables import columns as c
@@ -78,13 +73,13 @@ def read_on_executors(
     The result also has the local files that turn out to be loaded already. The driver must read
     every source that is not in the result.
     """
-    if sum(map(_size, sources)) < TASK_BYTES:
+    if sum(map(size_of, sources)) < TASK_BYTES:
         return {}
     is_table_file = partial(_is_table, encoding=options.reading.encoding)
     tables = list(compress(sources, in_threads(is_table_file, sources)))
     files = dict(_loaded_local_files(tables, loaded, options))
     unread = [source for source in tables if source not in files]
-    unread_bytes = sum(map(_size, unread))
+    unread_bytes = sum(map(size_of, unread))
     if unread_bytes < TASK_BYTES:
         return files
 
@@ -138,7 +133,9 @@ def why_driver_is_needed(lake: Lake, files: Sequence[LoadFile]) -> str:
         # it repeats the already loaded start of another of these files.
         if any(file.part.earlier_loads for file in with_ids):
             return "some of them have grown since they were loaded"
-        if _share_a_put(with_ids):
+        same_puts = puts_of(with_ids).where(has_message_id()).groupBy(*MESSAGE)
+        compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
+        if not compared.where("is_shared").isEmpty():
             return "they repeat each other's puts"
     numbered = [file for file in files if file.has_put_seq]
     if len(numbered) > 1 and shared_numbers(puts_of(numbered)):
@@ -152,22 +149,12 @@ def _may_have_later_hops(lake: Lake, files: Sequence[LoadFile]) -> bool:
     Such a put can be a later hop unless it is older than all the files' puts, by more than clocks
     can differ.
     """
-    period = times_of(files)
+    period = RecordTimes.spanning(file.times for file in files)
     channel_loads = [load for load in current_loads(lake) if load[c.TABLE] == SIGHTINGS.name]
     channel_period = RecordTimes.spanning(map(RecordTimes.of, channel_loads))
     if not (period and channel_period):
         return False
     return period.first - timedelta(microseconds=MAX_SKEW) <= channel_period.last
-
-
-def _share_a_put(files: Sequence[LoadFile]) -> bool:
-    same_puts = puts_of(files).where(has_message_id()).groupBy(*MESSAGE)
-    compared = same_puts.agg((F.min(LOAD_ID) != F.max(LOAD_ID)).alias("is_shared"))
-    return not compared.where("is_shared").isEmpty()
-
-
-def _size(source: SourceFile) -> int:
-    return source.size if isinstance(source, StoreFile) else source.stat().st_size
 
 
 def _is_table(source: SourceFile, encoding: str | None) -> bool:
@@ -187,7 +174,7 @@ def _loaded_local_files(
     A file is hashed only if a loaded file has the same size.
     """
     for source in sources:
-        if isinstance(source, Path) and _size(source) in loaded.contents:
+        if isinstance(source, Path) and size_of(source) in loaded.contents:
             data = read_or_map(source)
             part = loaded.part(data, grows=can_grow(data), bounds=options.bounds.name)
             file = LoadFile(str(source), part, len(data))
@@ -231,7 +218,7 @@ class _Task:
         if self.storage:
             access.use_storage(self.storage)
         # Reading one byte raises if the file cannot be reached.
-        first_bytes(self.source, 1)
+        read_bytes(self.source, 0, 1)
         if isinstance(self.source, Path) and _size_and_time(self.source) != self.size_and_time:
             raise OSError(f"{self.name} has changed since the load began")
 

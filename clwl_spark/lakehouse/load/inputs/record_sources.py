@@ -113,16 +113,21 @@ def _find_in_store(uri: str) -> RecordSources:
     return RecordSources(other_files, outermost_tables)
 
 
-def first_bytes(source: SourceFile, length: int) -> bytes:
+def size_of(source: SourceFile) -> int:
+    return source.size if isinstance(source, StoreFile) else source.stat().st_size
+
+
+def read_bytes(source: SourceFile, start: int, length: int) -> bytes:
     if isinstance(source, StoreFile):
-        return source.read(0, length)
+        return source.read(start, length)
     with source.open("rb") as file:
+        file.seek(start)
         return file.read(length)
 
 
 def unzipped_head(source: SourceFile) -> bytes | None:
     """Return the start of a file, decompressed if it is gzipped; None if it is damaged."""
-    head = first_bytes(source, _DETECTED_BYTES)
+    head = read_bytes(source, 0, _DETECTED_BYTES)
     if not head.startswith(_GZIP):
         return head
     try:

@@ -16,10 +16,7 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.lakehouse.load.spool import (
-    change_in_slices,
-    with_columns,
-)
+from clwl_spark.lakehouse.load.spool import change_in_slices, with_columns
 from clwl_spark.lakehouse.load.stored_rows import existing_tables, same_names
 from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake

@@ -510,15 +510,15 @@ def _parse_put_time(fields: Sequence[Any], zone: ZoneInfo | None, *, by_putter: 
 
 
 class Connections:
-    """Numbers the connections of a trace, consistently across slices of its operations.
-
-    Attributes:
-        names: the (queue manager, connection) of each number.
-    """
+    """Numbers the connections of a trace, consistently across slices of its operations."""
 
     def __init__(self) -> None:
-        self.names: list[tuple[str | None, str | None]] = []
         self._codes: dict[tuple[str | None, str | None], int] = {}
+
+    @property
+    def names(self) -> list[tuple[str | None, str | None]]:
+        """The (queue manager, connection) of each number."""
+        return list(self._codes)
 
     def codes(self, operations: pa.Table) -> Longs:
         """Return a connection number per traced MQI call, consistent across slices of a trace."""
@@ -535,10 +535,7 @@ class Connections:
         for pair in np.argsort(first_rows, kind="stable").tolist():
             row = int(first_rows[pair])
             name = (qmgrs[row].as_py(), connections[row].as_py())
-            if name not in self._codes:
-                self._codes[name] = len(self.names)
-                self.names.append(name)
-            code_of_pair[pair] = self._codes[name]
+            code_of_pair[pair] = self._codes.setdefault(name, len(self._codes))
         return code_of_pair[pair_of_call]
 
 

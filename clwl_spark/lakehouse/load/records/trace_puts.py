@@ -297,8 +297,9 @@ class _HandleWalk:
         self._last_time.update(zip(codes, last_times.tolist(), strict=True))
 
         affected, counts = np.unique(connection[is_set_back], return_counts=True)
+        names = self._connections.names
         for code, count in zip(affected, counts, strict=True):
-            qmgr, _ = self._connections.names[code]
+            qmgr, _ = names[code]
             self.set_back[qmgr or ""] += int(count)
 
 
@@ -645,6 +646,7 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
     destination = _recorded_destination(puts, opens)
     put_options = int_column(puts, "putoptions")
     is_qmgr_scope = pa.array((put_options & _MQPMO_SCOPE_QMGR) != 0)
+    states_persistence = pc.is_in(puts["persistence"], pa.array([0, 1], pa.int32()))
     columns = {
         c.QMGR: _string_column(puts, QMGR),
         c.PUT_SEQ: pa.nulls(len(puts), pa.int64()),
@@ -658,7 +660,7 @@ def _combine_puts_and_opens(puts: pa.Table, opens: pa.Table, open_ids: pa.Array)
         c.GROUP_ID: puts["groupid"],
         c.LOGICAL_ORDER: pa.array((put_options & _MQPMO_LOGICAL_ORDER) != 0),
         c.VIA: pc.if_else(puts[BY_CLUSTER], Via.CLUSTER.value, Via.LOCAL.value),
-        c.PERSISTENT: _is_persistent(puts),
+        c.PERSISTENT: pc.if_else(states_persistence, pc.equal(puts["persistence"], 1), None),
         c.MSG_LENGTH: puts["msglength"],
         c.SCOPE: pc.if_else(is_qmgr_scope, Reach.QMGR.value, None),
         c.REASON: pc.fill_null(puts["reasoncode"], 0),
@@ -729,11 +731,6 @@ def _object_qmgr(
     is_addressed = pc.and_(pc.and_(lacks_open, is_reply), keeps_name)
     inferred = pc.if_else(is_addressed, destination.qmgr, None)
     return pc.coalesce(_from_open_or_put(opens, puts, "objectqmgr"), inferred, "")
-
-
-def _is_persistent(puts: pa.Table) -> pa.ChunkedArray:
-    is_stated = pc.is_in(puts["persistence"], pa.array([0, 1], pa.int32()))
-    return pc.if_else(is_stated, pc.equal(puts["persistence"], 1), None)
 
 
 _OPEN_COLUMNS: Final = (

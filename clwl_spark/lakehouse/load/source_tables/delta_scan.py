@@ -11,7 +11,7 @@ import string
 import tempfile
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 import pyarrow as pa
@@ -147,5 +147,4 @@ def _vector_file(descriptor: str) -> str:
         for letter in letters[start : start + 5]:
             four_bytes = four_bytes * len(_Z85) + _Z85.index(letter)
         uuid_number = uuid_number << 32 | four_bytes
-    name = f"deletion_vector_{uuid.UUID(int=uuid_number)}.bin"
-    return f"{folder}/{name}" if folder else name
+    return str(PurePosixPath(folder, f"deletion_vector_{uuid.UUID(int=uuid_number)}.bin"))

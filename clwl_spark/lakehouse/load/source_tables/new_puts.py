@@ -451,12 +451,7 @@ class TableReader(Generic[Rows]):
         return hashes
 
     def _note_doubts(
-        self,
-        file: LoadFile,
-        comparison: Comparison,
-        history: History | None,
-        *,
-        may_have_gap: bool,
+        self, file: LoadFile, comparison: Comparison, history: History | None, *, may_have_gap: bool
     ) -> None:
         """Add a doubt and a warning for each thing that the comparison could not settle."""
         # These puts differ only in the user's kept columns, which is a warning but not a doubt.

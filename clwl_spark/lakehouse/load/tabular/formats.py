@@ -42,11 +42,9 @@ def read_file_table(
     if not is_text(data):
         return FileTable(_read_parquet_or_arrow(data))
     text = file_as_utf8(data, encoding)
-    return (
-        read_json_table(text, user_mapping)
-        if _JSON.match(text)
-        else read_csv_table(text, user_mapping)
-    )
+    if _JSON.match(text):
+        return read_json_table(text, user_mapping)
+    return read_csv_table(text, user_mapping)
 
 
 def _read_parquet_or_arrow(data: Bytes) -> pa.Table:

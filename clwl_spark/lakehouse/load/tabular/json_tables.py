@@ -13,7 +13,7 @@ OTLP's pairs, or one of these as JSON.
 import codecs
 import json
 import re
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import lru_cache
 from itertools import islice
@@ -86,9 +86,9 @@ def _otlp_document(row: Row) -> Row:
         "name": _first_non_null(row, ("spanname", "name")),
         "traceId": trace_id.hex() if isinstance(trace_id, bytes) else trace_id,
         "startTimeUnixNano": _to_nanos(_first_non_null(row, _START)),
-        "attributes": _otlp_attributes(attributes),
+        "attributes": [_otlp_attribute(key, value) for key, value in attributes],
     }
-    otlp_resource = {"attributes": _otlp_attributes(resource.items())}
+    otlp_resource = {"attributes": [_otlp_attribute(key, value) for key, value in resource.items()]}
     return {"resourceSpans": [{"resource": otlp_resource, "scopeSpans": [{"spans": [span]}]}]}
 
 
@@ -114,10 +114,6 @@ def _untyped(value: object) -> object:
     if isinstance(value, Mapping) and len(value) == 1:
         (value,) = value.values()
     return value
-
-
-def _otlp_attributes(pairs: Iterable[tuple[str, object]]) -> list[Row]:
-    return [_otlp_attribute(key, value) for key, value in pairs]
 
 
 def _otlp_attribute(key: str, value: object) -> Row:

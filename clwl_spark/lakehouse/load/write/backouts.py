@@ -36,14 +36,7 @@ from clwl_spark.lakehouse.runs.staleness import changing_messages
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.rows import group_by
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.tables import (
-    MESSAGES,
-    OBSERVED_ROUTES,
-    PENDING_PUTS,
-    SIGHTINGS,
-    UNIT_ENDS,
-    Table,
-)
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, PENDING_PUTS, SIGHTINGS, UNIT_ENDS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import (
     CALL_ORDER,

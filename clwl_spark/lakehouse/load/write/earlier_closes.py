@@ -21,10 +21,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.model import LoadFile
-from clwl_spark.lakehouse.load.spool import (
-    change_in_slices,
-    with_columns,
-)
+from clwl_spark.lakehouse.load.spool import change_in_slices, with_columns
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import checkpoint

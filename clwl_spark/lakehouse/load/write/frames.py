@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from pyspark.sql import Column, DataFrame, Row, Window
+from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.load.compare.overlap import (
@@ -46,7 +46,6 @@ class SenderSurvey(NamedTuple):
         lowest: the lowest put_seq.
         may_restart: two puts that are at least an hour apart may share a put_seq.
         first_with_id: the time of the first put that has a message ID.
-        sums: the sums that the caller of `survey_senders` asked for.
     """
 
     qmgr: str | None
@@ -58,14 +57,14 @@ class SenderSurvey(NamedTuple):
     last: int | None
     first_with_id: int | None
     last_with_id: int | None
-    sums: Sequence[int]
 
 
 @dataclass(frozen=True, slots=True)
 class PutSurvey:
-    """A summary of a DataFrame's puts, with totals over its queue managers."""
+    """A summary of a DataFrame's puts. `sums` are those that `survey_senders` was asked for."""
 
     senders: Sequence[SenderSurvey] = ()
+    sums: Sequence[int] = ()
 
     @property
     def rows(self) -> int:
@@ -79,11 +78,6 @@ class PutSurvey:
     @property
     def needs_numbers(self) -> bool:
         return self.numbered < self.rows
-
-    @property
-    def sums(self) -> list[int]:
-        """The sums that the caller of `survey_senders` asked for; empty if there are no puts."""
-        return list(map(sum, zip(*(sender.sums for sender in self.senders), strict=True)))
 
     @property
     def times(self) -> RecordTimes | None:
@@ -168,13 +162,10 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
         F.max("last_with_id"),
         *map(F.sum, sum_names),
     )
-    return PutSurvey(list(map(_as_survey, by_sender.collect())))
-
-
-def _as_survey(row: Row) -> SenderSurvey:
-    first_sum = SenderSurvey._fields.index("sums")
-    sums = [int(total or 0) for total in row[first_sum:]]
-    return SenderSurvey._make((*row[:first_sum], sums))
+    rows = by_sender.collect()
+    first_sum = len(SenderSurvey._fields)
+    sums = [sum(int(row[first_sum + index] or 0) for row in rows) for index in range(len(summed))]
+    return PutSurvey([SenderSurvey(*row[:first_sum]) for row in rows], sums)
 
 
 def shared_numbers(puts: DataFrame) -> list[tuple[str, int, int]]:

@@ -296,14 +296,12 @@ def write_load(
         {**row, loading.TRANSACTION_ID: transaction_id} for row in _load_rows(files, synthetic)
     ]
 
-    store_closes(
-        lake,
-        [
-            (file.load_id, file.closes)
-            for file in files
-            if file.has_valid_content and file.closes is not None
-        ],
-    )
+    closes = [
+        (file.load_id, file.closes)
+        for file in files
+        if file.has_valid_content and file.closes is not None
+    ]
+    store_closes(lake, closes)
     write_loads(lake, load_rows, pending=table_names)
     write_rejects(lake, rejects.rows, rejects.file_times, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
