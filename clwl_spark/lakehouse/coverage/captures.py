@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.rows import Row, group_by
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.tables import RUNS, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
@@ -33,15 +33,25 @@ def valid_captures(lake: Lake) -> list[Capture]:
     """
     valid = snapshot_catalog(lake, or_empty=True).valid
     heads = [head for head in valid if not (head.base or head.is_copy)]
-    starts = [start_of(head) for head in heads]
-    names = [head.snapshot_id for head in heads]
-    return [Capture(*cells) for cells in zip_longest(names, starts, starts[1:])]
+    return [
+        Capture(head.snapshot_id, start_of(head), following and start_of(following))
+        for head, following in zip_longest(heads, heads[1:])
+    ]
+
+
+def whole_snapshots(lake: Lake) -> list[SnapshotHead]:
+    """Return the valid snapshots that are not stored as changes to an earlier one, in order."""
+    return [head for head in snapshot_catalog(lake).valid if head.changed_tables is None]
 
 
 def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
     """Return some tables' rows of `table_captures`, by snapshot. Only tables have any."""
     rows = lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist()
     return group_by(rows, itemgetter(c.SNAPSHOT_ID))
+
+
+def pauses_between(times: Sequence[datetime]) -> list[timedelta]:
+    return [later - earlier for earlier, later in pairwise(times)]
 
 
 def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:
@@ -51,7 +61,7 @@ def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> date
     holiday pauses both tables, so it cannot explain that only one is missing.
     """
     # Within this time, no export can be paired with two of the other table.
-    reach = min(later - earlier for earlier, later in pairwise(times)) / 2
+    reach = min(pauses_between(times)) / 2
     first = bisect_left(others, times[0] - reach)
     *paired, following = others[first : first + len(times) + 1] or [times[0]]
     delays = [own - other for own, other in zip(times, paired, strict=False)]

@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.coverage.captures import (
     captured_tables,
     missed_export,
     newest_put,
+    pauses_between,
     valid_captures,
 )
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
@@ -176,7 +177,7 @@ def _stopped_exports(
         times = sorted(exports)[-_RECENT_EXPORTS:]
         if len(times) < _EXPORTS_OF_A_ROUTINE:
             continue
-        pauses = [later - earlier for earlier, later in pairwise(times)]
+        pauses = pauses_between(times)
         due = times[-1] + max(context.settings.max_dump_age, 2 * max(pauses))
         due = min([due, *_exports_without(times, exports, all_exports)])
         snapshot_ids = [exports[time][c.SNAPSHOT_ID] for time in times]

@@ -22,7 +22,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
-from clwl_spark.lakehouse.runs.staleness import recorded_changes
+from clwl_spark.lakehouse.runs.staleness import expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.rows import Row, group_by
@@ -30,7 +30,6 @@ from clwl_spark.settings import Settings
 from clwl_spark.tables import LOAD_PROBLEMS, LOADS, MESSAGES, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import FEED_LABEL, LoadProblem
-from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan, start_of_day
 
@@ -44,8 +43,7 @@ _HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
 def feed_periods(context: Context) -> Iterator[SourcePeriod]:
     """Yield the covered periods and the holes of each feed."""
     problems = context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, _HOLE_PROBLEMS).to_pylist()
-    expiries = recorded_changes(context.lake, ChangeKind.EXPIRED)
-    kept = TimeRanges.during(TimeSpan(max((x.put_time for x in expiries), default=None)))
+    kept = TimeRanges.during(TimeSpan(expired_before(context.lake)))
     for feed, loads in feed_loads(context.lake).items():
         own = [row for row in problems if row[loading.FILE] == FEED_LABEL + feed]
         yield from _periods_of(with_stored_schedule(context, feed), feed, loads, own, kept)
@@ -66,7 +64,7 @@ def _periods_of(
 ) -> Iterator[SourcePeriod]:
     """Yield one feed's periods within the `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
     zone = context.zone
-    current = [load for load in loads if not load[loading.UNLOADED_AT]]
+    current = _not_unloaded(loads)
     delivered = _times_of(load for load in current if load[c.LOADED_AT])
     gaps = _unless_quiet(undelivered_times(loads) & kept, context.settings, zone)
     by_kind = group_by(problems, itemgetter(c.KIND))
@@ -109,7 +107,7 @@ def _periods_of(
 
 def undelivered_times(loads: Sequence[Row]) -> TimeRanges:
     """Return the times between a feed's periods that were neither delivered nor unloaded."""
-    started = _times_of(load for load in loads if not load[loading.UNLOADED_AT])
+    started = _times_of(_not_unloaded(loads))
     # A delivery without LOADED_AT was killed before its puts were stored.
     stated = _times_of(load for load in loads if load[c.LOADED_AT] or load[loading.UNLOADED_AT])
     return TimeRanges.of([(started.start, started.end)]) & ~stated
@@ -123,7 +121,7 @@ def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
     """
     loads = list(chain.from_iterable(feed_loads(lake).values()))
     unloaded = _times_of(load for load in loads if load[loading.UNLOADED_AT])
-    delivered = _times_of(load for load in loads if not load[loading.UNLOADED_AT])
+    delivered = _times_of(_not_unloaded(loads))
     days = whole_days(unloaded & ~delivered, zone)
     if days:
         weeks = TimeRanges.of((start - _COMPARED_WEEKS, end) for start, end in days.ranges)
@@ -205,6 +203,10 @@ def _days_in(times: TimeRanges, zone: tzinfo) -> Iterator[date]:
 
 def _midnight(day: date, zone: tzinfo) -> int:
     return to_epoch_micros(start_of_day(day, zone))
+
+
+def _not_unloaded(loads: Sequence[Row]) -> list[Row]:
+    return [load for load in loads if not load[loading.UNLOADED_AT]]
 
 
 def _times_of(rows: Iterable[Row]) -> TimeRanges:

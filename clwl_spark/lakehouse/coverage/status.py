@@ -25,6 +25,7 @@ from clwl_spark.lakehouse.coverage.captures import (
     captured_tables,
     missed_export,
     newest_put,
+    pauses_between,
     valid_captures,
 )
 from clwl_spark.lakehouse.coverage.definitions import table_exports
@@ -79,12 +80,12 @@ def status_periods(context: Context) -> Iterator[SourcePeriod]:
     }
     whole = [capture for capture in captures if capture.snapshot_id not in histories]
     periods = {*_periods_of_whole_captures(context, whole, rows_by_snapshot)}
-    last_put = newest_put(lake) if histories else None
-    exports = table_exports(lake, captures) if histories else {}
-    export_times = [sorted(times) for times in exports.values()]
-    for table in STATUS_TABLES:
-        history = _History(table, captures, histories)
-        periods.update(history.periods(context.settings, last_put, export_times))
+    if histories:
+        last_put = newest_put(lake)
+        export_times = [sorted(times) for times in table_exports(lake, captures).values()]
+        for table in STATUS_TABLES:
+            history = _History(table, captures, histories)
+            periods.update(history.periods(context.settings, last_put, export_times))
     yield from periods
 
 
@@ -210,9 +211,8 @@ class _History:
                     continue
                 until = polls[position + 1] if position + 1 < len(polls) else self._end
                 passed_over = self._passed_over(polls, position, until)
-                overdue = _overdue(
-                    polls, self._digests[qmgr], position, until or last_put, settings
-                )
+                digests = self._digests[qmgr]
+                overdue = _overdue(polls, digests, position, until or last_put, settings)
                 left_out = _left_out(polls, position, until, exports)
                 start = min(filter(None, (passed_over, overdue, left_out)), default=None)
                 if start:
@@ -286,7 +286,7 @@ def usual_pause(polls: Sequence[datetime], position: int) -> timedelta | None:
     """Return a sender's usual pause before a poll, or else after its next one."""
     before = polls[max(position - _RECENT_POLLS, 0) : position + 1]
     nearby = before if position else polls[1 : 1 + _RECENT_POLLS]
-    pauses = [later - earlier for earlier, later in pairwise(nearby)]
+    pauses = pauses_between(nearby)
     return median_low(pauses) if pauses else None
 
 
@@ -308,7 +308,7 @@ def _overdue(
     if until - poll <= 2 * (poll - polls[position - 1]):
         return None
     first = min(bisect_left(polls, poll - _SCHEDULE), max(position - _RECENT_POLLS, 0))
-    pauses = [later - earlier for earlier, later in pairwise(polls[first : position + 1])]
+    pauses = pauses_between(polls[first : position + 1])
     # A table that gets rows only when a status changes has no schedule. Counts can change with
     # every poll, so an even rhythm shows one too.
     has_repeat = any(old == new for old, new in pairwise(digests[first : position + 1]))

@@ -141,10 +141,11 @@ def _send(command: str, alert: Alert, variables: dict[str, str]) -> None:
         problem = f"could not be run: {error.strerror}"
     else:
         sys.stderr.write(done.stdout)
-        problem = f"exited with code {done.returncode}" if done.returncode else ""
-    if problem:
-        why = f"the --on-failure command {arguments[0]} {problem}, so the alert may be lost"
-        structlog.get_logger().error("on-failure command failed", why=why)
+        if not done.returncode:
+            return
+        problem = f"exited with code {done.returncode}"
+    why = f"the --on-failure command {arguments[0]} {problem}, so the alert may be lost"
+    structlog.get_logger().error("on-failure command failed", why=why)
 
 
 def split_command(command: str) -> list[str]:

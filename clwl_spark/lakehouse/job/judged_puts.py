@@ -134,16 +134,18 @@ def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> Judg
         is_own &= ~F.coalesce(F.col(LOAD_ID).isin(judged_before), F.lit(False))
     # A killed job may have added puts to a delivery that had its verdict before.
     may_differ = changes.changed_since or (judged_before and changes.since)
-    counts = _count(lake, changes, is_own) if may_differ else None
-    problems = None if counts is None else {key: count.messages for key, count in counts.items()}
-
-    known = changes.known_problems
-    worse = {
-        problem: count.times_of_others
-        for problem, count in (counts or {}).items()
-        if count.others > known.get(problem, 0)
-    }
-    better = [] if problems is None else _solved(lake, changes, problems, feed)
+    problems = None
+    worse = {}
+    better = []
+    if may_differ:
+        counts = _count(lake, changes, is_own)
+        problems = {key: count.messages for key, count in counts.items()}
+        worse = {
+            problem: count.times_of_others
+            for problem, count in counts.items()
+            if count.others > changes.known_problems.get(problem, 0)
+        }
+        better = _solved(lake, changes, problems, feed)
     if not (judged_before or worse or better or len(own_times.ranges) > 1):
         return JudgedPuts(own_times, problems=problems)
 
@@ -281,9 +283,8 @@ def _other_puts(
     others = _puts(lake, is_own).where(~F.col(_IS_OWN))
     if not (worse or better):
         return others.select(*PERIOD_COLUMNS)
-    wanted = [*worse, *better]
     schema = ", ".join(f"{name} string" for name in _PROBLEM)
-    changed = frame_from_rows(lake.spark, [tuple(problem) for problem in wanted], schema)
+    changed = frame_from_rows(lake.spark, [*worse, *better], schema)
     results = others.join(_results(lake), list(PERIOD_COLUMNS), "left").fillna("", [_RESULT])
     changed_puts = results.join(broadcast(changed), list(_PROBLEM)).select(*PERIOD_COLUMNS)
     return others.select(*PERIOD_COLUMNS).join(changed_puts, list(PERIOD_COLUMNS), "left_anti")

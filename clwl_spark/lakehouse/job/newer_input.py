@@ -53,9 +53,8 @@ def find_newer_input(context: Context, result: DailyResult) -> NewerInput | None
     if result.route and result.route.messages:
         return None
     names = ["batch_id", RESTATES, NEW_MESSAGES, NEWEST_PUT_TIME]
-    runs = [
-        run for run in lake.in_memory(RUNS.name, names=names).to_pylist() if run[NEWEST_PUT_TIME]
-    ]
+    rows = lake.in_memory(RUNS.name, names=names)
+    runs = rows.filter(rows[NEWEST_PUT_TIME].is_valid()).to_pylist()
     with_new_puts = (run for run in runs if run[NEW_MESSAGES] or not run[RESTATES])
     last_batch = max((run["batch_id"] for run in with_new_puts), default=None)
     names = ["last_batch", "recorded_at"]

@@ -15,7 +15,7 @@ from clwl_spark.lakehouse.runs.journal import Changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.tables import HOPS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
@@ -34,7 +34,7 @@ def failures_of_other_jobs(
     `new` are those that no earlier job has seen.
     """
     feed = FeedPeriod.of_load(changes.delivery)
-    failures = [doubt for doubt in doubts if doubt.kind == DoubtKind.RECORDED_FAILURES]
+    failures = of_kind(doubts, DoubtKind.RECORDED_FAILURES)
     if not (feed and failures):
         return set()
     deliveries = list(filter(None, map(FeedPeriod.of_load, changes.known_deliveries)))

@@ -18,7 +18,7 @@ from clwl_spark.lakehouse.questions.asking import QueryAnswer, answer_from_accou
 from clwl_spark.lakehouse.runs.journal import Changes
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, by_urgency
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, by_urgency, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
 from clwl_spark.lakehouse.summary.model import Account
@@ -75,8 +75,7 @@ def summarize(
         # A name that is new in --accept covers only the causes that it has in this job.
         accepted_opens = [
             Put(doubt.qmgr, doubt.subject)
-            for doubt in account.tolerated
-            if doubt.kind == DoubtKind.RECORDED_FAILURES
+            for doubt in of_kind(account.tolerated, DoubtKind.RECORDED_FAILURES)
         ]
         store_first_causes(inquiry.lake, failed, accepted_opens)
         # These are the causes of the previous verdict. If they are unknown, none counts as new.
@@ -128,7 +127,7 @@ def _account_of_job(
     unneeded = [doubt for doubt in doubts if doubt not in unseen and _precedes_puts(doubt, account)]
     doubts = [doubt for doubt in doubts if doubt not in (*of_others, *unneeded)]
     newer = judged.newer
-    if newer and all(doubt.kind != DoubtKind.FEED_STOPPED for doubt in doubts):
+    if newer and not of_kind(doubts, DoubtKind.FEED_STOPPED):
         doubts += [doubt for doubt in newer.doubts if TimeRanges.during(doubt.span) & judged.times]
     return replace(account, doubts=by_urgency(doubts))
 
@@ -204,13 +203,11 @@ def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
     period of the verdict.
     """
     periods = snapshot_periods(inquiry.whole_lake).values()
-    period_by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
-    if not (period_by_next_snapshot and inquiry.span.since):
+    by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
+    if not (by_next_snapshot and inquiry.span.since):
         return None
     # Take the period that the job's snapshot ends, or else the last one that has ended.
-    period = (
-        period_by_next_snapshot.get(ingested or "") or list(period_by_next_snapshot.values())[-1]
-    )
+    period = by_next_snapshot.get(ingested or "") or list(by_next_snapshot.values())[-1]
     since = from_epoch_micros(period.start)
     until = min(from_epoch_micros(period.end), inquiry.span.since)
     # With a status in between, the previous definitions are older than the previous snapshot.

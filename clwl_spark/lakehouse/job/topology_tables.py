@@ -312,7 +312,7 @@ class TableIngest:
         history = self._stored.histories.get(table, {})
         if first and all(capture.digest == digest for capture in history.values()):
             # It has never been seen to change, so it is taken to apply from the earliest time on.
-            return min(first, *history) if history else first
+            return min([first, *history])
         # It is unchanged since its last capture, and keeps that time.
         if history and history[max(history)].digest == digest:
             return max(history)
@@ -328,12 +328,10 @@ class TableIngest:
         """
         if newest and self._name:
             return {newest: self._name}
-        starting_now = [
-            history[self._now] for history in self._given.values() if self._now in history
+        digests = [
+            history[self._now].digest for history in self._given.values() if self._now in history
         ]
-        return {
-            self._now: self._stored.name_without_time([capture.digest for capture in starting_now])
-        }
+        return {self._now: self._stored.name_without_time(digests)}
 
     def _zones(self, state: State) -> FactTimes:
         """Return the time zones of ALTDATE and ALTTIME, unless the time of a state is stated.

@@ -208,8 +208,8 @@ def _permission_of_readers(lake: Lake, table: str) -> Permission:
 def _routed_until(lake: Lake) -> int | None:
     """Return the Delta version of `messages` up to which all messages are routed.
 
-    It is BEFORE_ALL if none are, UNKNOWN if only a rescan can tell, and None if it cannot be
-    determined.
+    It is BEFORE_ALL if none are, and None if it cannot be determined. If only a rescan can tell, it
+    is the mark's version `run_record.UNKNOWN`, which is lower still.
     """
     last = newest_run(lake)
     if last is None:

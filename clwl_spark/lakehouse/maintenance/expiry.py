@@ -24,6 +24,7 @@ from clwl_spark.lakehouse.runs.staleness import (
 )
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.rows import without_empty
 from clwl_spark.settings import parse_duration, parse_timestamp
 from clwl_spark.tables import (
     DATA_CHANGES,
@@ -83,10 +84,8 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
         LakeStateError: later outcomes still depend on those puts.
     """
     with nullcontext() if dry_run else exclusively(lake, PATIENCE):
-        counts: dict[str, int] = {}
-        for table in filter(lake.exists, _EXPIRED_BY):
-            if count := _rows_before(lake, table, before).count():
-                counts[table] = count
+        tables = filter(lake.exists, _EXPIRED_BY)
+        counts = without_empty({name: _rows_before(lake, name, before).count() for name in tables})
 
         if counts:
             _require_routed(lake, before)

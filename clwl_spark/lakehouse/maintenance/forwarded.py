@@ -202,7 +202,7 @@ class ForwardedReplay:
         """Group queue managers so that each group has up to `at_once` hops."""
         hops = self._lake.read_or_empty(HOPS.name)
         counted = hops.groupBy(hop_columns.AT_QMGR).count().collect()
-        hop_counts = Counter({row[hop_columns.AT_QMGR]: row["count"] for row in counted})
+        hop_counts: Counter[str] = Counter(dict(counted))
         return list(group_by_rows(sorted(qmgrs), at_once, hop_counts.__getitem__))
 
     def replay(

@@ -332,14 +332,8 @@ class AnswerChoices:
     def _note_remote_route(self, index: int, answer: Mapping[str, object], plan: int) -> None:
         """Fill in the choice, the channel and the step of the route that an answer names."""
         plans = self.plans
-        key = (
-            plan,
-            answer[c.DEST_QMGR],
-            answer[c.DEST_OBJECT],
-            answer[c.CHANNEL],
-            answer[c.CLUSTER],
-        )
-        route = self._routes.get(key)
+        names = (answer[c.DEST_QMGR], answer[c.DEST_OBJECT], answer[c.CHANNEL], answer[c.CLUSTER])
+        route = self._routes.get((plan, *names))
         if route is None:
             self.unreplayable[str(answer[c.QMGR])] = _NO_ROUTE
             return

@@ -224,9 +224,8 @@ def _replay_lake(  # noqa: PLR0913, PLR0917
     application = run_after(last_run).once(OUTCOMES.name).application
     batch_ids = {run[BATCH] for run in runs}
     parts = OutcomeParts(lake, application, batch_ids, restated_batch, start_positions)
-    resets, used_snapshots = _resets_by_batch(
-        lake, [run for run in runs if run[BATCH] >= restated_batch]
-    )
+    current_runs = [run for run in runs if run[BATCH] >= restated_batch]
+    resets, used_snapshots = _resets_by_batch(lake, current_runs)
     is_whole = not imported_before(lake)
     replay = _Replay(lake, stored, before | saved_states, resets, used_snapshots, is_whole)
     # A sender that needs a saved state and has none cannot be replayed.
@@ -493,9 +492,8 @@ def _history_differences(lake: Lake, stored: Mapping[str, RoutingState]) -> Iter
         chosen = {
             channel: counters for channel, counters in state.balance.items() if counters[0] > 0
         }
-        yield from _balance_differences(
-            qmgr, f"{BALANCE_HISTORY.name}: channel", history[qmgr], chosen
-        )
+        what = f"{BALANCE_HISTORY.name}: channel"
+        yield from _balance_differences(qmgr, what, history[qmgr], chosen)
 
 
 _KEY: Final = "key"
@@ -636,15 +634,16 @@ def _match_bindings(
     puts: pa.Table, bindings: Mapping[int, _Binding], ids: pa.Array, kind: _BindingKind
 ) -> pa.Table:
     """Join puts to the bindings of one kind, which are given by index and have the IDs `ids`."""
-    keys = pa.table(
+    rows = [
         {
-            c.QMGR: [binding.qmgr for binding in bindings.values()],
-            kind.id_column: ids,
-            c.OBJECT_NAME: [binding.object_name for binding in bindings.values()],
-            c.OBJECT_QMGR: [binding.object_qmgr for binding in bindings.values()],
-            _KEY: pa.array(list(bindings), pa.int64()),
+            c.QMGR: binding.qmgr,
+            c.OBJECT_NAME: binding.object_name,
+            c.OBJECT_QMGR: binding.object_qmgr,
+            _KEY: index,
         }
-    )
+        for index, binding in bindings.items()
+    ]
+    keys = pa.Table.from_pylist(rows).append_column(kind.id_column, ids)
     key_columns = [c.QMGR, kind.id_column, _HAS_NO_ID, c.OBJECT_NAME, c.OBJECT_QMGR]
     puts = _joinable(puts, kind.id_column)
     matched = puts.join(_joinable(keys, kind.id_column), key_columns, join_type="inner")
@@ -820,9 +819,8 @@ def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
     # An ending can have several rows. `hops` repeats the FINAL columns of the first, the worst.
     endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
     ending = [hop_columns.ENDING_ID, *hop_columns.FINAL]
-    ended = (
-        hops.where(F.col(hop_columns.DISPOSITION).isNotNull()).select(c.QMGR, *ending).distinct()
-    )
+    has_ending = F.col(hop_columns.DISPOSITION).isNotNull()
+    ended = hops.where(has_ending).select(c.QMGR, *ending).distinct()
     leaves_its_qmgr = F.col(c.DEST_QMGR) != F.col(hop_columns.AT_QMGR)
     problems = {
         "first hops that differ from their outcomes": _surplus(first_hops, outcomes, _COPIED),

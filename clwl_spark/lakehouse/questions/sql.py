@@ -20,7 +20,7 @@ from typing import Final
 
 from clwl_spark.checks.splits import skew_sql
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.lakehouse.store.creation import has_log
+from clwl_spark.lakehouse.store.creation import has_log, optional_columns
 from clwl_spark.lakehouse.store.ledger import Ledger
 from clwl_spark.lakehouse.store.ledger_rows import texts_sql
 from clwl_spark.lakehouse.store.periods import TIMED_TABLES
@@ -315,8 +315,7 @@ def _table_scan_sql(lake: str, ledger: Ledger | None, table: str) -> str:
         return f"SELECT unnest(from_json({CELLS}, '{types}'))\nFROM ({texts})"
     scan = f"SELECT * FROM delta_scan('{quoted}')"  # noqa: S608  (the path is quoted)
     # Tables of other writers can lack the optional columns.
-    optional_columns = tuple(column for column in TABLES[table].columns if column.optional)
-    optional = replace(TABLES[table], columns=optional_columns)
+    optional = replace(TABLES[table], columns=tuple(optional_columns(TABLES[table]).values()))
     return f"{scan}\nUNION ALL BY NAME {empty_table_sql(optional)}" if optional.columns else scan
 
 

@@ -29,6 +29,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.lakehouse.backlogs.release import replacing_hops
+from clwl_spark.lakehouse.coverage.captures import newest_put
 from clwl_spark.lakehouse.restate.waiting import survey_waiting
 from clwl_spark.lakehouse.route.hops.coverage import HOP_TABLES, hop_limit, hops_missing_from
 from clwl_spark.lakehouse.route.run import check_restatable, route_again
@@ -64,14 +65,14 @@ from clwl_spark.lakehouse.runs.state import (
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS, Period
-from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
 from clwl_spark.logs import OnProgress
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.tables import DATA_CHANGES, HOPS, LOADS, MESSAGES, OUTCOMES, RUNS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.portable import make_valid_utf8
-from clwl_spark.tables.runs import NEWEST_PUT_TIME, ChangeKind
+from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import (
     DAY,
     FIRST,
@@ -164,23 +165,22 @@ def mark_late_loads(lake: Lake) -> None:
         if load[loading.FIRST_RECORD] and load[c.LOADED_AT] and not load[loading.NUMBERED]
         if load[c.LOADED_AT] > last_run["started_at"]
     ]
-    routed_times = lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[NEWEST_PUT_TIME]
-    newest_put = max(map(to_epoch_micros, routed_times.drop_null().to_pylist()), default=FIRST)
+    routed_until = micros_or(newest_put(lake), FIRST)
     first_put = min(first_puts, default=LAST)
-    waiting = survey_waiting(lake, first_put) if first_put < newest_put else None
+    waiting = survey_waiting(lake, first_put) if first_put < routed_until else None
     if not waiting:
         return
     reached = {qmgr: chain[-1].put_seq for qmgr, chain in state_chains(lake).items()}
+    # Routing itself deals with a put that a wrong clock has dated before all snapshots.
+    credible = credible_from(lake, None)
     late_times = {
         day.first
         for day in waiting.days
         if day.first is not None and day.lowest_put_seq is not None and day.qmgr in reached
-        if day.lowest_put_seq < reached[day.qmgr]
+        if day.lowest_put_seq < reached[day.qmgr] and day.first >= credible
     }
-    # Routing itself deals with a put that a wrong clock has dated before all snapshots.
-    credible = credible_from(lake, None)
-    if credible_times := [time for time in late_times if time >= credible]:
-        record_stale(lake, credible_times, "messages arrived after later puts were routed")
+    if late_times:
+        record_stale(lake, late_times, "messages arrived after later puts were routed")
 
 
 def route_stale_puts(lake: Lake, request: RestateRequest, progress: OnProgress) -> Restatement:
@@ -216,11 +216,11 @@ def _with_waiting_puts(
     """Extend a period to the waiting messages. Also return the run's end mark and its new puts."""
     waiting = survey_waiting(lake, period.start or FIRST)
     days = waiting.days if waiting else ()
-    earlier = [day.first for day in days if day.first and day.first < (period.since or FIRST)]
+    since = period.since or FIRST
     credible = credible_from(lake, None)
-    first = min((time for time in earlier if time >= credible), default=None)
-    if first is not None:
-        cause = StaleCause(from_epoch_micros(first), "a new message is that old")
+    earlier = [day.first for day in days if day.first and credible <= day.first < since]
+    if earlier:
+        cause = StaleCause(from_epoch_micros(min(earlier)), "a new message is that old")
         with suppress(LakeStateError):  # It is before the horizon.
             period = _widened_period(lake, [cause], None, request.options.hops) or period
 
@@ -340,7 +340,7 @@ def _start_to_restate(
 
     It raises `LakeStateError` if that is before the horizon's day, whose messages are deleted.
     """
-    horizon_day = FIRST if horizon_time is None else to_epoch_micros(horizon_time) // DAY * DAY
+    horizon_day = micros_or(horizon_time, FIRST) // DAY * DAY
     times = [to_epoch_micros(cause.since) for cause in causes]
     if since is not None:  # The user accepts that causes before the horizon cannot be corrected.
         times = [to_epoch_micros(since), *(time for time in times if time >= horizon_day)]
@@ -376,7 +376,7 @@ def _period_from(
 
     # States are saved by day, so the period begins at a midnight.
     since = time // DAY * DAY
-    kept_from = FIRST if oldest is None else to_epoch_micros(oldest)
+    kept_from = micros_or(oldest, FIRST)
     restarts = []
     for restart in _restarts(states, since, _first_put_seqs(lake, since)):
         # The sender may have routed a put from before the horizon after the state it restarts from.

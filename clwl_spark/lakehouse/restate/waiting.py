@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.runs.intake.stream import ANY_AGE
 from clwl_spark.lakehouse.runs.progress import mark_before, newest_mark
 from clwl_spark.lakehouse.runs.run_record import IntakeMark
 from clwl_spark.lakehouse.runs.runs import begin_run
+from clwl_spark.lakehouse.store.delta_log import count_new_rows
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS, Period
@@ -85,8 +86,8 @@ def survey_waiting(lake: Lake, likely_from: int) -> Waiting | None:
     commits = commits_after(lake, MESSAGES.name, taken.version, upto.version)
     if commits is None:
         return None
-    added = [commit.new_rows for commit in commits]
-    if set(added) <= {0}:
+    added = count_new_rows(commits)
+    if added == 0:
         return Waiting(upto, [])
 
     # A late load has made the stored puts exchange their numbers, which must not make them new.
@@ -95,7 +96,7 @@ def survey_waiting(lake: Lake, likely_from: int) -> Waiting | None:
     # Only Spark reads an older version, and VACUUM may have deleted its files.
     with suppress(EngineError, PySparkException, Py4JJavaError), with_settings(lake.spark, ANY_AGE):
         days = _gained_rows(lake, taken, upto, likely, ignored)
-        if None in added or sum(day.messages for day in days) != sum(filter(None, added)):
+        if added is None or sum(day.messages for day in days) != added:
             days = _gained_rows(lake, taken, upto, ALWAYS, ignored)
         return Waiting(upto, days)
     return None

@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.runs.runs import count_new
 from clwl_spark.lakehouse.runs.staleness import expired_before, recorded_changes
 from clwl_spark.lakehouse.runs.state import Chain, state_chains
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.routing.state import Span
 from clwl_spark.spark.frames import where_in
 from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
@@ -25,8 +26,7 @@ def horizon(lake: Lake, states: Mapping[str, Chain] | None = None) -> datetime |
 
     `states` are the lake's `state_chains`, if the caller has read them.
     """
-    expiry = expired_before(lake)
-    expired = to_epoch_micros(expiry) if expiry else FIRST
+    expired = micros_or(expired_before(lake), FIRST)
     chains = state_chains(lake) if states is None else states
     deleted = _deleted_before(lake, expired, chains)
     oldest_kept = max(expired, deleted)

@@ -162,10 +162,8 @@ def _mark_after(offsets: Offsets, batch: int) -> IntakeMark | None:
 
 
 def _checkpoint_offsets(lake: Lake, run: Run) -> Offsets:
-    return Offsets(
-        join_path(lake.checkpoint_root, run.checkpoint),
-        lake.backend.session_for(lake.checkpoint_root),
-    )
+    folder = join_path(lake.checkpoint_root, run.checkpoint)
+    return Offsets(folder, lake.backend.session_for(lake.checkpoint_root))
 
 
 BATCH: Final = "batch_id"
@@ -340,8 +338,8 @@ def require_matching_checkpoint(lake: Lake, run: Run) -> None:
 
 def state_batch_id(lake: Lake) -> int:
     """Return the newest batch that has written to `router_memory`; NO_BATCH if none has."""
-    greatest = pc.max(lake.in_memory(ROUTER_MEMORY.name, names=[BATCH])[BATCH]).as_py()
-    return NO_BATCH if greatest is None else int(greatest)
+    batches = lake.in_memory(ROUTER_MEMORY.name, names=[BATCH])[BATCH]
+    return max(batches.drop_null().to_pylist(), default=NO_BATCH)
 
 
 def _require_routed_version(lake: Lake, row: Row) -> None:

@@ -202,7 +202,8 @@ def claim(lake: Lake, run: Run) -> None:
     # A resumed run has the killed run's row.
     if run.resumed:
         return
-    lake.append_if_new(RUNS.name, _build_row(lake, run, RunSummary(run.run_id), RUNNING), _BATCH)
+    row = _build_row(run, RunSummary(run.run_id), RUNNING)
+    lake.append_if_new(RUNS.name, pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name)), _BATCH)
     if not _find_rows(lake, run):
         raise lake_busy_error(lake)
 
@@ -256,7 +257,7 @@ def write_end(lake: Lake, run: Run) -> None:
 
 
 def update_claim(lake: Lake, run: Run) -> None:
-    lake.merge(RUNS.name, _build_row(lake, run, RunSummary(run.run_id), RUNNING))
+    write_row(lake, _build_row(run, RunSummary(run.run_id), RUNNING))
 
 
 def lake_busy_error(lake: Lake) -> LakeBusyError:
@@ -364,7 +365,12 @@ def finish(
     lake: Lake, run: Run, summary: RunSummary, stream: Mapping[str, int] | None = None
 ) -> None:
     """Mark a run as DONE with its counts and stream metrics, once all its tables are written."""
-    lake.merge(RUNS.name, _build_row(lake, run, summary, DONE, stream))
+    ending = {
+        "finished_at": datetime.now(UTC),
+        "engine": summary.engine,
+        _STREAM: list(stream.items()) if stream else None,
+    }
+    write_row(lake, _build_row(run, summary, DONE) | ending)
 
 
 def write_stream_metrics(lake: Lake, run: Run, metrics: Mapping[str, int]) -> None:
@@ -399,23 +405,18 @@ def abandon(lake: Lake, run: Run) -> None:
     lake.delete(RUNS.name, "run_id", run.run_id)
 
 
-def _build_row(
-    lake: Lake, run: Run, summary: RunSummary, status: str, stream: Mapping[str, int] | None = None
-) -> pa.Table:
+def _build_row(run: Run, summary: RunSummary, status: str) -> Row:
     snapshot_ids = _snapshot_ids(run.refs)
     omitted = run.omitted_snapshots
     end = run.upto or run.taken
     semantics = run.semantics
-    row = {
+    return {
         c.RUN_ID: run.run_id,
         _BATCH: run.batch_id,
         c.STATUS: status,
         "router_id": run.router_id,
         "started_at": run.started_at,
-        "finished_at": datetime.now(UTC) if status == DONE else None,
-        "engine": summary.engine if status == DONE else None,
         "versions": list(_library_versions().items()),
-        _STREAM: list(stream.items()) if stream else None,
         # The snapshots, messages and state that the run uses.
         "snapshots": snapshot_ids[omitted:],
         OMITTED_SNAPSHOTS: omitted or None,
@@ -456,7 +457,6 @@ def _build_row(
         NEWEST_PUT_TIME: _time_or_null(run.newest_put_time, unset=FIRST),
         STALE_FROM: _time_or_null(run.stale_from, unset=LAST),
     }
-    return pa.Table.from_pylist([row], lake.arrow_schema(RUNS.name))
 
 
 def _time_or_null(micros: int, *, unset: int) -> datetime | None:
@@ -651,10 +651,8 @@ def imported_before(lake: Lake) -> int:
 def imported_semantics(lake: Lake) -> Semantics | None:
     """Return the algorithm settings of the imported routing state; None without an import."""
     # An import is recorded under an ID that names its semantics, so each variant is tried.
-    for semantics in _ALL_SEMANTICS:
-        if _import_batch(lake, semantics) >= 0:
-            return semantics
-    return None
+    imported = (semantics for semantics in _ALL_SEMANTICS if _import_batch(lake, semantics) >= 0)
+    return next(imported, None)
 
 
 def _import_batch(lake: Lake, semantics: Semantics) -> int:

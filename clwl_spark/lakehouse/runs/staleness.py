@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.runs import finished_runs, last_restatement
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.rows import Row
@@ -63,7 +64,7 @@ def credible_until(lake: Lake) -> int:
     It is a year after now, or after the newest routed put if that is later.
     """
     newest = pc.max(lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])[NEWEST_PUT_TIME]).as_py()
-    newest_put = FIRST if newest is None else to_epoch_micros(newest)
+    newest_put = micros_or(newest, FIRST)
     now = int(time.time()) * SECOND
     return max(now, newest_put) + WRONG_CLOCK
 

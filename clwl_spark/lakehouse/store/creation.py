@@ -104,6 +104,11 @@ def column_definition(column: Column) -> str:
     return f"`{column.name}` {column.type}{null} COMMENT '{_escape_quotes(column.comment)}'"
 
 
+def optional_columns(table: Table) -> dict[str, Column]:
+    """Return by name the columns that a stored table may lack."""
+    return {column.name: column for column in table.columns if column.optional}
+
+
 def declared_properties(table: Table) -> dict[str, str]:
     """Return the Delta properties of a table: its CHECKs, change data feed and statistics."""
     properties = {
@@ -146,7 +151,7 @@ def has_declared_properties(actual: Mapping[str, str], table: Table) -> bool:
     any value: they do not affect the rows that a writer adds. A user may also turn on the change
     data feed, which every writer here supports.
     """
-    may_be_absent = {_check_property(column) for column in table.columns if column.optional}
+    may_be_absent = {_check_property(column) for column in optional_columns(table).values()}
     may_be_absent.update([_STATISTICS_COLUMNS, *NEEDS_LEDGER])
     absent = may_be_absent - set(actual)
 

@@ -86,6 +86,12 @@ class Commit:
         return not self.hides_rows and self.new_rows != 0
 
 
+def count_new_rows(commits: Sequence[Commit]) -> int | None:
+    """Return how many new rows some commits have added; None if that is unknown for any."""
+    counts = [commit.new_rows for commit in commits]
+    return None if None in counts else sum(filter(None, counts))
+
+
 def commit_info(actions: Actions) -> CommitInfo:
     """Return the commitInfo among a Delta commit's actions; empty if the writer omitted it."""
     return next(_actions_of_kind(actions, "commitInfo"), {})

@@ -38,6 +38,7 @@ from clwl_spark.lakehouse.store.creation import (
     LOG,
     column_definition,
     create_in_folder,
+    optional_columns,
     outdated_checks,
     renewal_statements,
     spark_one_of,
@@ -110,6 +111,7 @@ from clwl_spark.lakehouse.store.table_copies import (
     TableCopy,
     after_replace,
     collect_if_few,
+    if_few,
     is_known_table,
     is_known_without_files,
     is_small_size,
@@ -117,7 +119,7 @@ from clwl_spark.lakehouse.store.table_copies import (
     writing_through,
 )
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
-from clwl_spark.rows import only_keys
+from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.table_source import TableSource, Values, WritableSource, select_rows
 from clwl_spark.spark.conf import reading_logs
 from clwl_spark.spark.files import delete_session_folder, shares_local_files
@@ -142,7 +144,6 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.declare import Column
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.require import check_column_types, conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -524,8 +525,7 @@ class DeltaTables(WritableSource):
         elif not (self.uses_delta_rs or self._selected_patches(table, column, values)):
             kept = self._read_small_or_empty(table, column, values)
             rows = None if kept is None else select_rows(kept, column, values).select(columns)
-        is_within_limit = rows is not None and (most is None or rows.num_rows <= most)
-        return rows if is_within_limit else None
+        return if_few(rows, most)
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether Arrow can read the selected rows from a table's files, without Spark."""
@@ -540,12 +540,13 @@ class DeltaTables(WritableSource):
         table has no rows.
         """
         mirror = self.backend.mirror(table)
-        copy = None if mirror else self._copy(table)
+        copy = None
         if mirror:
             rows = mirror.rows(TABLES[table], mirror.files(column, values))
-        elif copy is None and not self.exists(table):
-            return self.declared_schema(table).empty_table()
         else:
+            copy = self._copy(table)
+            if copy is None and not self.exists(table):
+                return self.declared_schema(table).empty_table()
             rows = self._copied_rows(table, copy)
 
         # A table of snapshots' content grows every day, until it is too large to keep whole. But a
@@ -597,7 +598,7 @@ class DeltaTables(WritableSource):
             left_out = {
                 file for file, written_as in versions.items() if written_as == without.version
             }
-        optional = {declared.name for declared in TABLES[table].columns if declared.optional}
+        optional = optional_columns(TABLES[table]).keys()
         return local_reads.open_dataset(self.path(table), schema, version, left_out, optional)
 
     def scan(self, table: str, column: str, values: Sequence[str]) -> Dataset | DataFrame:
@@ -989,7 +990,7 @@ class DeltaTables(WritableSource):
             return None
         # A column on request that was never added does not count as missing.
         table = table.as_stored(existing)
-        absent = [column.name for column in _absent_columns(table, existing)]
+        absent = without_keys(optional_columns(table), existing)
         checks = outdated_checks(self.properties(table.name), table)
         return SchemaGap(table.name, columns=tuple(absent), checks=tuple(checks))
 
@@ -1013,15 +1014,14 @@ class DeltaTables(WritableSource):
             return Creation(table.name, is_new=True)
 
         self._renew_checks(table)
-        absent = _absent_columns(table, existing)
+        absent = without_keys(optional_columns(table), existing)
         if self.is_embedded:
             if not add_columns(self.path(table.name), table):
                 self._require_spark(table.name)
         elif absent:
-            columns = ", ".join(map(column_definition, absent))
+            columns = ", ".join(map(column_definition, absent.values()))
             self.spark.sql(f"ALTER TABLE {self.sql_name(table.name)} ADD COLUMNS ({columns})")
-        added = tuple(column.name for column in absent)
-        return Creation(table.name, is_new=False, added=added)
+        return Creation(table.name, is_new=False, added=tuple(absent))
 
     def _renew_checks(self, table: Table) -> None:
         """Give a stored table the current CHECKs, which allow more values."""
@@ -1272,9 +1272,8 @@ class DeltaTables(WritableSource):
         # False if the table needs Spark.
         if not self.is_embedded:
             assignments = ", ".join(f"t.{name} = {value}" for name, value in new_values.items())
-            merge_by_spark(
-                self, stored, frame, f"{condition} WHEN MATCHED THEN UPDATE SET {assignments}"
-            )
+            clauses = f"{condition} WHEN MATCHED THEN UPDATE SET {assignments}"
+            merge_by_spark(self, stored, frame, clauses)
         elif not update_rows(self.path(table), stored, to_arrow(frame), condition, new_values):
             self._require_spark(table)
 
@@ -1391,10 +1390,6 @@ class DeltaTables(WritableSource):
 def _as_nullable(table: str, rows: pa.Table | None) -> pa.Table | None:
     """Cast rows to the table's declared types, with every column nullable. None stays None."""
     return None if rows is None else rows.cast(TABLES[table].arrow(TABLES[table].names))
-
-
-def _absent_columns(table: Table, existing: Sequence[str]) -> list[Column]:
-    return [column for column in table.columns if column.optional and column.name not in existing]
 
 
 def _merge_condition(on: Mapping[str, str], times: TimeRanges) -> str:

@@ -16,6 +16,7 @@ from clwl_spark.lakehouse.store.delta_log import (
     classify_actions,
     classify_history_row,
     commit_info,
+    count_new_rows,
     parse_commit,
 )
 from clwl_spark.lakehouse.store.lake import Lake
@@ -65,8 +66,8 @@ def has_changes_after(lake: Lake, table: str, version: int, upto: int | None = N
 def may_add_rows_after(lake: Lake, table: str, version: int) -> bool | None:
     """Return whether a commit after a version may have added rows; None if the log lost some."""
     commits = commits_after(lake, table, version)
-    # `new_rows` is None if the number is unknown, and such a commit counts too.
-    return None if commits is None else any(commit.new_rows != 0 for commit in commits)
+    # The count is None if the number is unknown, and such commits may have added rows too.
+    return None if commits is None else count_new_rows(commits) != 0
 
 
 def is_committed_after(lake: Lake, table: str, version: int, time: datetime) -> bool:

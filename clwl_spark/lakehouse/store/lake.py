@@ -23,7 +23,8 @@ from clwl_spark.lakehouse.store.ledger import Change, Ledger
 from clwl_spark.lakehouse.store.ledger_rows import decode, encode
 from clwl_spark.lakehouse.store.local_reads import AtLeast
 from clwl_spark.lakehouse.store.protocol import Transaction
-from clwl_spark.snapshots.table_source import TableSource, Values, column_tuples, select_rows
+from clwl_spark.lakehouse.store.table_copies import if_few, unmatched
+from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import (
     GATE_FAILURES,
@@ -145,8 +146,7 @@ class Lake(DeltaTables):
         if not self.is_in_ledger(table):
             return super().few_in_memory(table, column, values, most, names=names)
         rows = select_rows(self._ledger_rows(table), column, values)
-        rows = rows.select(self.declared_schema(table, names).names)
-        return rows if most is None or rows.num_rows <= most else None
+        return if_few(rows.select(self.declared_schema(table, names).names), most)
 
     def in_memory(
         self,
@@ -295,7 +295,7 @@ class Lake(DeltaTables):
             return
         new = self._as_entries(table, rows)
         keys = TABLES[table].keys
-        self.change_ledger(table, lambda old: pa.concat_tables([_unmatched(old, new, keys), new]))
+        self.change_ledger(table, lambda old: pa.concat_tables([unmatched(old, new, keys), new]))
 
     def delete(self, table: str, column: str, *values: str | int) -> None:
         if self.is_in_ledger(table):
@@ -326,10 +326,3 @@ class Lake(DeltaTables):
 
 def _without(rows: pa.Table, column: str, values: pa.Array | pa.ChunkedArray) -> pa.Table:
     return rows.filter(pc.invert(pc.is_in(rows[column], values)))
-
-
-def _unmatched(rows: pa.Table, others: pa.Table, keys: Sequence[str]) -> pa.Table:
-    """Return the rows whose key is not in `others`. Null equals null."""
-    matched = set(column_tuples(others, *keys))
-    own_keys = column_tuples(rows, *keys)
-    return rows.filter(pa.array([key not in matched for key in own_keys], pa.bool_()))

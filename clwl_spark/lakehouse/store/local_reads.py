@@ -422,9 +422,8 @@ def table_frame(
         if _is_inlined(spark, table, files, types):
             if len(files) == len(all_files):
                 is_snapshots = base_name(folder) == SNAPSHOTS.name
-                rows = (_snapshot_rows if is_snapshots else _read_all_rows)(table).select(
-                    types.names
-                )
+                read_all = _snapshot_rows if is_snapshots else _read_all_rows
+                rows = read_all(table).select(types.names)
             else:
                 rows = _read_some_files(table, _paths(folder, files), types)
     except (DeltaError, OSError, pa.ArrowException):

@@ -44,6 +44,7 @@ from clwl_spark.lakehouse.store.creation import (
     commit_file,
     delta_table,
     has_declared_properties,
+    optional_columns,
     outdated_checks,
 )
 from clwl_spark.lakehouse.store.looks import look_again
@@ -389,7 +390,7 @@ def add_columns(folder: str, table: Table) -> bool:
 
 def _missing_optional_columns(delta: DeltaTable, table: Table) -> set[str]:
     existing = {field.name for field in delta.schema().fields}
-    return {column.name for column in table.columns if column.optional} - existing
+    return optional_columns(table).keys() - existing
 
 
 def renew_checks(folder: str, table: Table) -> bool:

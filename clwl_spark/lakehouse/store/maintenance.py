@@ -247,9 +247,8 @@ def period_removal(
     actions: list[AddAction | RemoveAction] = []
     # The statistics select the files that may have such rows, and reading them shows which do.
     for file in files_reaching(table, period.at_least).to_pylist():
-        batches = _read_batches(
-            _path_or_bytes(join_path(folder, file["name"])), file, deciding_columns
-        )
+        source = _path_or_bytes(join_path(folder, file["name"]))
+        batches = _read_batches(source, file, deciding_columns)
         is_in_period = pa.chunked_array(map(period.mask, batches), pa.bool_())
         if not pc.any(is_in_period).as_py():
             continue
@@ -576,9 +575,8 @@ def _files_in_log(log: Sequence[FileEntry], since: datetime) -> tuple[set[str], 
         if not COMMIT_FILE.fullmatch(log_file.name):
             continue
         is_young = log_file.changed_at > since
-        for action, kind in product(
-            parse_commit(read_text(log_file.place)), ("add", "remove", "cdc")
-        ):
+        actions = parse_commit(read_text(log_file.place))
+        for action, kind in product(actions, ("add", "remove", "cdc")):
             if action.get(kind):
                 name = _listed_name(action[kind]["path"])
                 logged.add(name)

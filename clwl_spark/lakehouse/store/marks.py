@@ -25,7 +25,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.store.creation import commit_file
-from clwl_spark.lakehouse.store.delta_log import Actions
+from clwl_spark.lakehouse.store.delta_log import Actions, count_new_rows
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import commit_actions, is_absent
@@ -319,8 +319,9 @@ def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeR
         return NEVER
     before = lake.frame_as_of(table, old.number)
     after = lake.frame_as_of(table, now.number)
-    counts = [commit.new_rows for commit in changes]
-    appended_rows = after.count() - before.count() if None in counts else sum(filter(None, counts))
+    appended_rows = count_new_rows(changes)
+    if appended_rows is None:
+        appended_rows = after.count() - before.count()
     # Each append is usually one routing run, so the rows are first counted in the latest runs'
     # times. If some are missing there, another writer has appended older ones.
     for times in (_times_of_last_runs(lake, len(changes)), ALWAYS):

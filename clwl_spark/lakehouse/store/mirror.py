@@ -260,11 +260,8 @@ class _TableFolder:
             return mirror
         # Writer features count too: with some, a coordinator has commits that the log still lacks.
         delta = mirror.delta
-        if (
-            unknown_features(delta)
-            or delta.metadata().partition_columns
-            or has_absolute_paths(delta)
-        ):
+        partition_columns = delta.metadata().partition_columns
+        if unknown_features(delta) or partition_columns or has_absolute_paths(delta):
             raise DeltaError("the table's files cannot be read as they are")
         return mirror
 

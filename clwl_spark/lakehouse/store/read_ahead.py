@@ -10,6 +10,7 @@ from typing import Final
 import pyarrow as pa
 
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.table_copies import if_few
 from clwl_spark.snapshots.table_source import Values, select_rows
 from clwl_spark.tables import SNAPSHOT_CONTENT
 from clwl_spark.tables import columns as c
@@ -69,8 +70,7 @@ class ReadAhead(Lake):
             rows = self._rows_around(table, str(values[0]))
         if rows is None:
             return super().few_in_memory(table, column, values, most, names=names)
-        rows = select_rows(rows, column, values, names)
-        return rows if most is None or rows.num_rows <= most else None
+        return if_few(select_rows(rows, column, values, names), most)
 
     def _rows_around(self, table: str, snapshot_id: str) -> pa.Table | None:
         """Return the rows of a snapshot and its neighbours; None if it is read by itself."""

@@ -171,11 +171,15 @@ def _without_table_totals(frame: DataFrame) -> DataFrame:
     return frame.where(f"hash(`{frame.columns[0]}`) % 1 = 0")
 
 
+def if_few(rows: pa.Table | None, most: int | None) -> pa.Table | None:
+    """Return the rows, or None if there are more than `most`. None sets no limit."""
+    return rows if rows is not None and (most is None or rows.num_rows <= most) else None
+
+
 def collect_if_few(frame: DataFrame, most: int = MAX_ROWS) -> pa.Table | None:
     """Collect a frame's rows; None if there are more than `most`."""
     with in_one_task(frame.sparkSession):
-        rows = to_arrow(frame.limit(most + 1))
-    return rows if rows.num_rows <= most else None
+        return if_few(to_arrow(frame.limit(most + 1)), most)
 
 
 # Looking for commits.
@@ -424,8 +428,13 @@ def after_replace(
 
 def after_merge(keys: Sequence[str], old: pa.Table, new: pa.Table) -> pa.Table | None:
     """Return the rows whose keys a MERGE did not write; None if old keys repeat."""
-    old_keys = column_tuples(old, *keys)
-    if len(set(old_keys)) < len(old_keys):  # MERGE updates each of those rows.
-        return None
-    written = set(column_tuples(new, *keys))
-    return old.filter(pa.array([key not in written for key in old_keys], pa.bool_()))
+    if old.group_by(list(keys)).aggregate([]).num_rows < old.num_rows:
+        return None  # MERGE updates each of those rows.
+    return unmatched(old, new, keys)
+
+
+def unmatched(rows: pa.Table, others: pa.Table, keys: Sequence[str]) -> pa.Table:
+    """Return the rows whose key is not in `others`. Null equals null."""
+    matched = set(column_tuples(others, *keys))
+    own_keys = column_tuples(rows, *keys)
+    return rows.filter(pa.array([key not in matched for key in own_keys], pa.bool_()))

@@ -50,9 +50,7 @@ class TimeRanges:
         """Return the times of --since and --until, which never select a null time."""
         # FIRST stands for a null time, so --until alone starts just after it.
         open_start = FIRST + 1 if span.until else FIRST
-        start = to_epoch_micros(span.since) if span.since else open_start
-        end = to_epoch_micros(span.until) if span.until else END
-        return cls.of([(start, end)])
+        return cls.of([(micros_or(span.since, open_start), micros_or(span.until, END))])
 
     def __bool__(self) -> bool:
         return bool(self.ranges)
@@ -135,6 +133,11 @@ class TimeRanges:
             else:
                 in_any_range |= before_end & (time >= start)
         return in_any_range
+
+
+def micros_or(time: datetime | None, default: int) -> int:
+    """Convert a time to microseconds. A missing one becomes `default`, such as FIRST or LAST."""
+    return default if time is None else to_epoch_micros(time)
 
 
 def _range_sql(start: int, end: int) -> str:

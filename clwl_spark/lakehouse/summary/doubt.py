@@ -1,6 +1,6 @@
 """A reason to distrust the counts of a period, and its effect on a verdict."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import datetime
 from enum import StrEnum
@@ -117,6 +117,10 @@ class ToleratedDoubt(Doubt):
     """A doubt that the user puts up with. It is shown, but is not stored and changes no verdict."""
 
     __slots__ = ()
+
+
+def of_kind(doubts: Iterable[Doubt], *kinds: DoubtKind) -> list[Doubt]:
+    return [doubt for doubt in doubts if doubt.kind in kinds]
 
 
 def by_urgency(doubts: Sequence[Doubt]) -> list[Doubt]:

@@ -78,7 +78,7 @@ def _depending_on_time(inquiry: Inquiry, since: datetime, until: datetime) -> li
     puts = list({count.put for count in failures if count.put})
 
     paths_of = paths_by_snapshot(inquiry.lake, inquiry.context.rule_set())
-    shares: dict[Put | None, set[tuple[float, float]]] = {put: set() for put in puts}
+    shares: dict[Put | None, set[tuple[float, float]]] = defaultdict(set)
     for ref in (*earlier[-1:], *within):
         for put, flow in paths_of(ref.snapshot_id).flows(puts).items():
             shares[put].add(harmed_shares(flow))

@@ -13,7 +13,7 @@ Source: SEMANTICS 6.
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import chain, pairwise
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -356,11 +356,7 @@ def _stranding_routes(history: _History, uses: Sequence[_Use]) -> Iterator[tuple
             break
         plans = history.plans(name, requests)
         for request, plan in plans.items():
-            taken[request] |= {
-                _key(route): _LostRoute(route, history.periods[name].stop)
-                for route in plan.routes
-                if route[EXPECTED_SHARE] > 0
-            }
+            taken[request] |= _routes_lost_at(plan, history.periods[name].stop)
             working = {_key(row) for row in plan.candidates if not _is_down(row)}
             waiting[request] = [
                 (use, lost) for use, lost in waiting[request] if _key(lost.route) not in working
@@ -374,8 +370,7 @@ def _stranding_routes(history: _History, uses: Sequence[_Use]) -> Iterator[tuple
                     waiting[request].append((use, lost))
                 elif disposition:
                     yield use, lost
-    for still_waiting in waiting.values():
-        yield from still_waiting
+    yield from chain.from_iterable(waiting.values())
 
 
 def _standing_outages(
@@ -391,8 +386,18 @@ def _standing_outages(
     healthy = replan_with_statuses(list(recovered.values()), paths.network.snapshot, paths.rule_set)
     start = history.periods[name].start
     for request, plan in zip(recovered, healthy, strict=True):
-        routes = [route for route in plan.routes if route[EXPECTED_SHARE] > 0]
-        yield request, {_key(route): _LostRoute(route, start, is_standing=True) for route in routes}
+        yield request, _routes_lost_at(plan, start, is_standing=True)
+
+
+def _routes_lost_at(
+    plan: PutPlan, time: int, *, is_standing: bool = False
+) -> dict[tuple[str, str], _LostRoute]:
+    """Return the routes that an open can take under a plan, by host and channel."""
+    return {
+        _key(route): _LostRoute(route, time, is_standing)
+        for route in plan.routes
+        if route[EXPECTED_SHARE] > 0
+    }
 
 
 def _key(route: Row) -> tuple[str, str]:

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from datetime import datetime
 from itertools import zip_longest
 
+from clwl_spark.lakehouse.coverage.captures import whole_snapshots
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import CAPTURE_LOG, LOAD_PROBLEMS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import CONTENT, FILE, PROBLEM_ID, SINCE, UNTIL, LoadProblem
@@ -37,7 +37,7 @@ def inherited_faults(inquiry: Inquiry) -> Iterator[Doubt]:
 def _end(lake: Lake, problem: Row) -> datetime | None:
     """Return from which put time a fault no longer matters; None if it still does."""
     since: datetime = problem[SINCE]
-    captures = [head for head in snapshot_catalog(lake).valid if head.changed_tables is None]
+    captures = whole_snapshots(lake)
     if problem[CONTENT]:
         for head, following in zip_longest(captures, captures[1:]):
             if head.snapshot_id == problem[CONTENT]:

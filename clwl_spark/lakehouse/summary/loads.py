@@ -255,13 +255,6 @@ def _source(problem: Row) -> str:
 
 
 def _doubt(kind: DoubtKind, problem: Row, detail: str, remedy: str, size: int | None) -> Doubt:
-    return Doubt(
-        kind,
-        detail,
-        remedy,
-        since=problem[SINCE],
-        until=problem[UNTIL],
-        qmgr=problem[c.QMGR],
-        subject=problem[FILE],
-        size=size,
-    )
+    since = problem[SINCE]
+    until = problem[UNTIL]
+    return Doubt(kind, detail, remedy, since, until, problem[c.QMGR], problem[FILE], size)

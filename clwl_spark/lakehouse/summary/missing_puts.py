@@ -24,7 +24,7 @@ from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.volumes import (
     HISTORY_DAYS,
@@ -124,8 +124,8 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
 
 def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> list[Doubt] | None:
     """Find the doubts about missing puts and a stopped feed; None if no volumes can be read."""
-    stored = [doubt for doubt in inquiry.stored_doubts if doubt.kind in _KINDS]
-    feed_stop_times = [doubt.since for doubt in stored if doubt.kind == DoubtKind.FEED_STOPPED]
+    stored = of_kind(inquiry.stored_doubts, *_KINDS)
+    feed_stop_times = [doubt.since for doubt in of_kind(stored, DoubtKind.FEED_STOPPED)]
     # The check must cover the period, the newest put and any stored stop of the feed.
     times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
     zone = inquiry.context.zone

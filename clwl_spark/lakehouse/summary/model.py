@@ -17,7 +17,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
     EndingCount,
     format_amount,
 )
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess, by_urgency
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess, by_urgency, of_kind
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Ending, Fault
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
@@ -98,7 +98,7 @@ class Account:
     @property
     def _of_messages(self) -> Assessment:
         counted = self._counted
-        doubts = [doubt for doubt in self.doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
+        doubts = _without_assumed_binding(self.doubts)
         assumes_binding = len(doubts) < len(self.doubts)
         # An ASSUMED_BINDING doubt says that messages fail only if their unrecorded bind option was
         # the queue's DEFBIND. It is handled apart because it questions the harm itself, while the
@@ -166,10 +166,9 @@ class Account:
         by_error = sum_by(
             # The subject of such a doubt is the error, and its size is the number of puts.
             (doubt.subject, doubt.size or 0)
-            for doubt in (*self.doubts, *self.tolerated)
-            if doubt.kind == DoubtKind.REJECTED_PUTS
+            for doubt in of_kind((*self.doubts, *self.tolerated), DoubtKind.REJECTED_PUTS)
         )
-        texts = (doubt.text for doubt in self.doubts if doubt.kind == DoubtKind.REJECTED_PUTS)
+        texts = (doubt.text for doubt in of_kind(self.doubts, DoubtKind.REJECTED_PUTS))
         return Rejections(by_error, next(texts, ""))
 
     @property
@@ -233,6 +232,10 @@ def _harmed(counts: DispositionCounts) -> int:
     return max(round(counts.harmed), 1) if counts.harmed else 0
 
 
+def _without_assumed_binding(doubts: Sequence[Doubt]) -> list[Doubt]:
+    return [doubt for doubt in doubts if doubt.kind != DoubtKind.ASSUMED_BINDING]
+
+
 def _total_dispositions(runs: Sequence[Account]) -> DispositionCounts | None:
     """Add up the final counts of some runs; None if there is no run, or one lacks such counts."""
     final_counts = [run.dispositions for run in runs if run.dispositions]
@@ -246,7 +249,7 @@ def _doubts_of_runs(doubts: Sequence[Doubt], runs: Sequence[Account]) -> list[Do
     merged = _merge_doubts(doubts)
     # Certain harm in one run must not be put in doubt by another run's assumed binding.
     if any(run.assessment.verdict == Verdict.HARM for run in runs):
-        return [doubt for doubt in merged if doubt.kind != DoubtKind.ASSUMED_BINDING]
+        return _without_assumed_binding(merged)
     return merged
 
 

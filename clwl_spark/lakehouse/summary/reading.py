@@ -118,11 +118,7 @@ def read_account(
         counts: False saves the queries for the counts, the period and the basis. It is for a
             reader that has its own findings, and passes them to `with_counts` or `qualify`.
     """
-    all_doubts = _run_finders(inquiry, kinds, is_stored=False)
-    account = Account(
-        doubts=[doubt for doubt in all_doubts if not isinstance(doubt, ToleratedDoubt)],
-        tolerated=[doubt for doubt in all_doubts if isinstance(doubt, ToleratedDoubt)],
-    )
+    account = _run_finders(inquiry, kinds, is_stored=False)
     if not counts:
         return account
     period = period_of_totals(inquiry.counts.totals, inquiry.span)
@@ -150,14 +146,13 @@ def find_doubts(
     NOT_CHECKED doubt. Its error is raised instead in a job, and if the caller will store the result
     (`is_stored`), because an incomplete result would erase the doubts that were found before.
     """
-    all_doubts = _run_finders(inquiry, kinds, is_stored=is_stored)
-    return [doubt for doubt in all_doubts if not isinstance(doubt, ToleratedDoubt)]
+    return list(_run_finders(inquiry, kinds, is_stored=is_stored).doubts)
 
 
-def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: bool) -> list[Doubt]:
-    """Return the doubts of some kinds, tolerated ones included, most urgent first."""
+def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: bool) -> Account:
+    """Return an account without counts that has the doubts of some kinds, most urgent first."""
     if inquiry.lake.memory is not None:
-        return []  # Files and batches in memory have no loads, runs or quarantines.
+        return Account()  # Files and batches in memory have no loads, runs or quarantines.
     doubts: list[Doubt] = []
     errors = {}
     for kind in kinds:
@@ -172,4 +167,8 @@ def _run_finders(inquiry: Inquiry, kinds: Iterable[DoubtKind], *, is_stored: boo
         detail = f"the checks for {', '.join(failed_kinds)} failed ({errors[failed_kinds[0]]})"
         remedy = "Make sure that all of the lake's tables exist, and that you may read them"
         doubts.append(Doubt(DoubtKind.NOT_CHECKED, detail, remedy))
-    return by_urgency(doubts)
+    doubts = by_urgency(doubts)
+    return Account(
+        doubts=[doubt for doubt in doubts if not isinstance(doubt, ToleratedDoubt)],
+        tolerated=[doubt for doubt in doubts if isinstance(doubt, ToleratedDoubt)],
+    )

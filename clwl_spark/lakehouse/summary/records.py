@@ -346,7 +346,7 @@ def _only_probed_queues(hourly: Sequence[_Failures], counts: Counts) -> set[tupl
         return set()
     targets = counts.outcomes.select(*_TARGET).union(counts.hops.select(AT_QMGR, c.OBJECT_NAME))
     targets = targets.where(F.col(c.OBJECT_NAME).isin([queue for _, queue in probed]))
-    return probed - {(qmgr, queue) for qmgr, queue in targets.distinct().collect()}
+    return probed.difference(targets.distinct().collect())
 
 
 def _counted_failures(counts: Counts) -> Counter[tuple[str, int]]:

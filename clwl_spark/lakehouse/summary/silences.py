@@ -250,16 +250,18 @@ def _is_recorded() -> Column:
 
 def _as_table(silences: Sequence[Silence]) -> pa.Table:
     """Convert silences to rows that can be joined to hops. Times are in microseconds."""
-    return pa.table(
+    rows = [
         {
-            _NUMBER: range(len(silences)),
-            AT_QMGR: [silence.qmgr for silence in silences],
-            "hop_name": [silence.hop_name for silence in silences],
-            "has_failed": [silence.has_failed for silence in silences],
-            "since": [to_epoch_micros(silence.since) for silence in silences],
-            "until": [to_epoch_micros(silence.until) for silence in silences],
+            _NUMBER: number,
+            AT_QMGR: silence.qmgr,
+            "hop_name": silence.hop_name,
+            "has_failed": silence.has_failed,
+            "since": to_epoch_micros(silence.since),
+            "until": to_epoch_micros(silence.until),
         }
-    )
+        for number, silence in enumerate(silences)
+    ]
+    return pa.Table.from_pylist(rows)
 
 
 def _is_silent(time: Column) -> Column:

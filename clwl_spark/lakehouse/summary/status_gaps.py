@@ -9,6 +9,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.corrections.trust import undecided_hops
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.coverage.periods import HoleKind
+from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.spark.conf import broadcast
@@ -45,7 +46,7 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
             _HOLE: number,
             AT_QMGR: period.source,
             "since": to_epoch_micros(period.since),
-            "until": to_epoch_micros(period.until) if period.until else LAST,
+            "until": micros_or(period.until, LAST),
         }
         for number, (period, _) in enumerate(holes)
     ]

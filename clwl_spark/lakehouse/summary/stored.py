@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.coverage.periods import SourcePeriod
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
 from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
@@ -91,7 +91,7 @@ def _all_doubts(
         ]
         of_period = Inquiry(inquiry.context.for_all_time().during(changed))
         unchecked += find_doubts(of_period, CHANGE_DOUBTS, is_stored=True)
-    period_doubts = [doubt for doubt in new_doubts if doubt.kind in PERIOD_FINDERS]
+    period_doubts = of_kind(new_doubts, *PERIOD_FINDERS)
     # This inquiry has no period. It reuses the volume check, which would need weeks of counts.
     all_time = Inquiry(
         inquiry.context.for_all_time(),

@@ -87,7 +87,7 @@ class Tolerance:
 
     def names(self, put: Put) -> list[str]:
         """Return the names of --accept that match a put."""
-        return [pattern for pattern in self._patterns if names_put(pattern, put)]
+        return [pattern for pattern in self.patterns if names_put(pattern, put)]
 
     @property
     def unmatched(self) -> list[str]:
@@ -100,17 +100,12 @@ class Tolerance:
         A name that an earlier job had does not count as new, even if it was left out in between. It
         keeps the causes of its first job.
         """
-        names = frozenset(value for value in values if not is_key(value))
+        updated = replace(self, values=frozenset(values), rejected_share=rejected_share)
         # `known` has the names whose first job has finished. If that job was killed, a name stays
         # new.
-        known = self.dropped_names.union(self._patterns) - self.new_names
-        return replace(
-            self,
-            values=frozenset(values),
-            rejected_share=rejected_share,
-            new_names=names - known,
-            dropped_names=known - names,
-        )
+        known = self.dropped_names.union(self.patterns) - self.new_names
+        names = frozenset(updated.patterns)
+        return replace(updated, new_names=names - known, dropped_names=known - names)
 
     def remembering(
         self, failures: Iterable[EndingCount], failed_opens: Iterable[Put] = ()
@@ -149,7 +144,7 @@ class Tolerance:
         return keys
 
     @cached_property
-    def _patterns(self) -> list[str]:
+    def patterns(self) -> list[str]:
         """The values of --accept that are names, and not keys."""
         return [value for value in self.values if not is_key(value)]
 

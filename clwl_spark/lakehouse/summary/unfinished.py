@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.quarantined import quarantined_periods
+from clwl_spark.lakehouse.coverage.captures import newest_put
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
@@ -13,9 +13,8 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -46,10 +45,8 @@ def _span_of_backlog(lake: Lake, backlog: int) -> TimeSpan:
 
     Normally they are all newer than the newest routed put. If some are not, the result is all time.
     """
-    runs = lake.in_memory(RUNS.name, names=[NEWEST_PUT_TIME])
-    newest_routed = pc.max(runs[NEWEST_PUT_TIME]).as_py()
     # This is the instant just after the newest routed put, or None if nothing is routed.
-    after_routed = TimeSpan.including(None, newest_routed).until
+    after_routed = TimeSpan.including(None, newest_put(lake)).until
     later = lake.during(TimeSpan(after_routed)).read(MESSAGES.name)
     time = F.unix_micros(c.PUT_TIME)
     ((count, first, last),) = later.agg(F.count(time), F.min(time), F.max(time)).collect()

@@ -18,6 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import lru_cache, partial
+from itertools import chain
 from typing import Final, NamedTuple
 
 from pyspark.sql import DataFrame
@@ -37,7 +38,8 @@ from clwl_spark.lakehouse.events.gaps import Gap, GapKind
 from clwl_spark.lakehouse.events.periods import snapshot_periods
 from clwl_spark.lakehouse.events.placing import lowered_depth
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.store.time_ranges import micros_or
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Persistence
@@ -189,7 +191,7 @@ def unplaced_changes(inquiry: Inquiry, kind: DoubtKind) -> list[Doubt]:
     """
     if CHANGE_DOUBTS not in inquiry.memo:
         inquiry.memo[CHANGE_DOUBTS] = list(_find_doubts(inquiry))
-    return [doubt for doubt in inquiry.memo[CHANGE_DOUBTS] if doubt.kind == kind]
+    return of_kind(inquiry.memo[CHANGE_DOUBTS], kind)
 
 
 def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -216,7 +218,7 @@ def _find_doubts(inquiry: Inquiry) -> Iterator[Doubt]:
 
 def open_changes(inquiry: Inquiry) -> list[Gap]:
     """Return the gaps of the changes whose time is open during an inquiry's period."""
-    return [gap for gaps in _read_gaps(inquiry).values() for gap in gaps]
+    return list(chain.from_iterable(_read_gaps(inquiry).values()))
 
 
 def _read_gaps(inquiry: Inquiry) -> dict[str, list[Gap]]:
@@ -481,7 +483,7 @@ def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:
     )
 
     # Count the messages with those waits that were put before the gap ends, by when they leave.
-    gap_end = to_epoch_micros(gap.until) if gap.until else LAST
+    gap_end = micros_or(gap.until, LAST)
     counts = lake.read(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < gap_end)
     by_departure = counts.join(waits, HELD_PATH_ID).groupBy(LEFT_AT)
     sums = by_departure.agg(

@@ -23,7 +23,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from itertools import accumulate, groupby, pairwise
+from itertools import accumulate, chain, groupby, pairwise
 from statistics import median_low
 from typing import Final, NamedTuple
 
@@ -245,12 +245,10 @@ class _Sender:
     def _stretches(self, hours: Iterable[int]) -> list[list[int]]:
         """Divide ascending hours into lists. An hour with puts between two of them ends a list."""
         stretches: list[list[int]] = []
-        stretch: list[int] = []
         for hour in hours:
-            if not stretch or self.puts.between(stretch[-1] + 1, hour):
-                stretch = []
-                stretches.append(stretch)
-            stretch.append(hour)
+            if not stretches or self.puts.between(stretches[-1][-1] + 1, hour):
+                stretches.append([])
+            stretches[-1].append(hour)
         return stretches
 
     def usual_puts_on(self, day: int) -> int | None:
@@ -560,10 +558,5 @@ def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> l
 
 
 def _as_one_silence(parts: Collection[Shortfall]) -> Shortfall:
-    return Shortfall(
-        senders=tuple(name for part in parts for name in part.senders),
-        since=min(part.since for part in parts),
-        until=max(part.until for part in parts),
-        puts=0,
-        usual=sum(part.usual for part in parts),
-    )
+    senders, starts, ends, _puts, usual = zip(*parts, strict=True)
+    return Shortfall(tuple(chain(*senders)), min(starts), max(ends), puts=0, usual=sum(usual))

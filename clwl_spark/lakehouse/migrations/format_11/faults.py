@@ -11,13 +11,13 @@ import pyarrow as pa
 import xxhash
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.coverage.captures import whole_snapshots
 from clwl_spark.lakehouse.ingest.gaps import Previous
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.migrations.format_11.runs import was_routed_before_1_4
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState
 from clwl_spark.mq.vocabulary import Via
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.default_view import full_repositories
 from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.table_source import column_tuples
@@ -103,7 +103,7 @@ def record_lost_hosts(upgrade: Upgrade) -> None:
     retired = [row for row in rows if row["captured_at"] is None and row["is_accepted"] is None]
     if not retired:
         return
-    captures = [head for head in snapshot_catalog(lake).valid if head.changed_tables is None]
+    captures = whole_snapshots(lake)
     previous_heads = {later.snapshot_id: (earlier, later) for earlier, later in pairwise(captures)}
     for row in retired:
         if row[c.SNAPSHOT_ID] not in previous_heads:

@@ -21,13 +21,13 @@ from clwl_spark.lakehouse.migrations.format_11.hop_states import (
 from clwl_spark.lakehouse.migrations.format_11.old_tables import (
     BATCH_ID,
     IS_CUT_OFF,
-    MERGED,
     REPLACES,
     RUNS_UPTO,
     HopLake,
     hop_batches,
     later_hop_lakes,
     log_of_format_5,
+    merged_rows,
 )
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.restate.restate import preview
@@ -81,7 +81,7 @@ def followed_earlier(lake: Lake) -> EarlierHops:
         return EarlierHops()
     # Rows without a hop limit still show how far they went by their hop number.
     limit = max(max(batch[HOP], batch[HOP_LIMIT] or 0) for batch in batches)
-    merged = [batch for batch in batches if batch[HOP] == MERGED]
+    merged = merged_rows(batches)
     if merged:
         runs_upto = merged[0][RUNS_UPTO]
         # Each gap is stored as a cut-off row, with its hops in HOP_LIMIT.

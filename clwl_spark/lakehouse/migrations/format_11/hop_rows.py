@@ -67,7 +67,9 @@ def complete_hops(upgrade: Upgrade) -> None:
     lake.create([HOP_ENDINGS])
     for times in periods:
         with queries_released(lake.spark), releasing():
-            _complete(lake, HOPS, _completed_hops(lake, times), times)
+            hops = _completed_hops(lake, times)
+            with _keeping_waits(lake, HOPS):
+                rewrite(lake, HOPS, hops, times)
     upgrade.note("Added the run and the first plan to the stored hops.")
 
 
@@ -111,20 +113,14 @@ def complete_held_messages(upgrade: Upgrade) -> None:
             stored = lake.read_times(table.name, times)
             rows = stored.withColumn(_PUT, put_key()).join(_first_puts(lake, times), _PUT, "left")
             rows = _with_nulls_filled(rows, stored, {c.RUN_ID: F.col(_ITS_RUN)})
-            _complete(lake, table, rows, times)
+            with _keeping_waits(lake, table):
+                rewrite(lake, table, rows, times)
 
     # Counts without a run cannot be subtracted from `path_counts`, so their messages count twice.
     for times in _periods(lake.read(HELD_COUNTS.name).where(F.isnull(c.RUN_ID))):
-        counts = count_held(lake.read_times(HELD_MESSAGES.name, times), lake_zone(lake)).select(
-            *HELD_COUNTS.names
-        )
+        counts = count_held(lake.read_times(HELD_MESSAGES.name, times), lake_zone(lake))
         with _keeping_waits(lake, HELD_COUNTS):
-            lake.replace_times(HELD_COUNTS.name, counts, times)
-
-
-def _complete(lake: Lake, table: Table, rows: DataFrame, times: TimeRanges) -> None:
-    with _keeping_waits(lake, table):
-        rewrite(lake, table, rows, times)
+            lake.replace_times(HELD_COUNTS.name, counts.select(*HELD_COUNTS.names), times)
 
 
 @contextmanager

@@ -22,13 +22,13 @@ from clwl_spark.lakehouse.migrations.format_11.old_tables import (
     BATCH_ID,
     HOP_SAVED_STATES,
     HOP_STATES,
-    MERGED,
     QUERY_ID,
     REPLACES,
     hop_batches,
     hop_lake_at,
     later_hop_lakes,
     log_of_format_5,
+    merged_rows,
     old_rows,
 )
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, read_undeclared
@@ -47,6 +47,7 @@ from clwl_spark.lakehouse.runs.state import (
 )
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import NO_TRANSACTION
+from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.routing.arrow_rows import table_from_tuples
 from clwl_spark.routing.state import (
     NO_PUT_SEQ,
@@ -64,7 +65,7 @@ from clwl_spark.tables import BALANCE_HISTORY, HOPS, ROUTER_MEMORY, SAVED_STATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, HOP
 from clwl_spark.tables.runs import OLDEST_PUT_TIME
-from clwl_spark.tables.timestamps import DAY, FIRST, LAST, to_epoch_micros
+from clwl_spark.tables.timestamps import DAY, FIRST, LAST
 
 _QMGRS_AT_ONCE: Final = 32
 """The saved states of this many queue managers are in memory together."""
@@ -81,7 +82,7 @@ def merge_states(upgrade: Upgrade) -> None:
     lake = upgrade.lake
     batches = hop_batches(lake)
     last_run = newest_run(lake)
-    if not batches or last_run is None or any(batch[HOP] == MERGED for batch in batches):
+    if not batches or last_run is None or merged_rows(batches):
         return
     require_no_losses(lake, may_write=True)
     log = log_of_format_5(batches)
@@ -154,10 +155,8 @@ def _merge_saved_states(
         for qmgr in group:
             by_hop = _states_by_hop(qmgr, saved, current, valid_until, last_arrivals)
             states = list(_merge_days(qmgr, by_hop))
+            rows += [_saved_row(qmgr, state, following) for state, following in pairwise(states)]
             if states:
-                rows += [
-                    _saved_row(qmgr, state, following) for state, following in pairwise(states)
-                ]
                 newest[qmgr] = states[-1]
         table = table_from_tuples(rows, lake.arrow_schema(SAVED_STATES.name))
         lake.replace(SAVED_STATES.name, table, c.QMGR, group)
@@ -266,8 +265,7 @@ def _with_first_state_dated(
 def _last_arrivals(lake: Lake) -> dict[str, int]:
     """Return the latest put time of the messages that were forwarded to each queue manager."""
     later_hops = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
-    latest = later_hops.groupBy(AT_QMGR).agg(F.unix_micros(F.max(c.PUT_TIME)).alias("latest"))
-    return {row[AT_QMGR]: row["latest"] for row in latest.collect()}
+    return dict(later_hops.groupBy(AT_QMGR).agg(F.unix_micros(F.max(c.PUT_TIME))).collect())
 
 
 def _with_span(payload: bytes, span: Span) -> bytes:
@@ -317,8 +315,7 @@ def _saved_row(qmgr: str, state: bytes, following: bytes) -> tuple[object, ...]:
 
 def oldest_put(batch: Row) -> int:
     """Return the earliest put time in a row of `hop_batches`; FIRST if it has none."""
-    oldest = batch[OLDEST_PUT_TIME]
-    return FIRST if oldest is None else to_epoch_micros(oldest)
+    return micros_or(batch[OLDEST_PUT_TIME], FIRST)
 
 
 def lacking_batches(lake: Lake, log: Sequence[Row]) -> list[Row]:

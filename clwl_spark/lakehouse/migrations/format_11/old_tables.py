@@ -109,6 +109,11 @@ def hop_batches(lake: Lake) -> list[Row]:
     return sorted(old_rows(lake, HOP_BATCHES), key=lambda batch: batch[BATCH_ID])
 
 
+def merged_rows(rows: list[Row]) -> list[Row]:
+    """Return the rows of `hop_batches` or `hop_states` which record that the states were merged."""
+    return [row for row in rows if row[HOP] == MERGED]
+
+
 def log_of_format_5(batches: list[Row]) -> list[Row]:
     """Return those rows of `hop_batches` that format 5 wrote. Earlier ones have no RUNS_UPTO."""
     return [batch for batch in batches if batch[RUNS_UPTO] is not None and batch[HOP] != MERGED]

@@ -18,9 +18,9 @@ from clwl_spark.lakehouse.counts.writing import COUNT_TABLES
 from clwl_spark.lakehouse.migrations.format_11.hop_progress import followed_earlier
 from clwl_spark.lakehouse.migrations.format_11.old_tables import (
     HOP_STATES,
-    MERGED,
     RUNS_UPTO,
     hop_batches,
+    merged_rows,
     old_rows,
 )
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, require_row_count
@@ -47,7 +47,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import HOPS, OUTCOMES, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import CUT_OFF, ENDS, HOP
+from clwl_spark.tables.hops import CUT_OFF, ENDS
 from clwl_spark.tables.runs import (
     CUT_OFF_PATHS,
     HOP_LIMIT,
@@ -102,9 +102,9 @@ def record_first_batch(upgrade: Upgrade) -> None:
 
     # No batch can recreate a state that was merged from those of several hops.
     batches = hop_batches(lake)
-    if merged := [batch[RUNS_UPTO] for batch in batches if batch[HOP] == MERGED]:
+    if merged := [batch[RUNS_UPTO] for batch in merged_rows(batches)]:
         others += merged
-        others += [row[BATCH] for row in old_rows(lake, HOP_STATES) if row[HOP] == MERGED]
+        others += [row[BATCH] for row in merged_rows(old_rows(lake, HOP_STATES))]
     elif batches:
         others += [run[BATCH] for run in runs]
 
@@ -189,8 +189,8 @@ def add_hop_limits(upgrade: Upgrade) -> None:
     if earlier.runs_upto == NO_BATCH:
         return
     is_cut_off = F.col(ENDS).isin([end.value for end in CUT_OFF])
-    counts = lake.read_or_empty(HOPS.name).where(is_cut_off).groupBy(c.RUN_ID).count().collect()
-    cut_off = {row[c.RUN_ID]: row["count"] for row in counts}
+    counts = lake.read_or_empty(HOPS.name).where(is_cut_off).groupBy(c.RUN_ID).count()
+    cut_off: dict[str | None, int] = dict(counts.collect())
     with _completing_runs(lake) as runs:
         followed = [run for run in runs if run[BATCH] <= earlier.runs_upto]
         for run in followed:

@@ -18,6 +18,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import TopologyError
+from clwl_spark.lakehouse.coverage.captures import whole_snapshots
 from clwl_spark.lakehouse.ingest.revisions import Revisions, start_of
 from clwl_spark.lakehouse.migrations.format_11.faults import record_fault
 from clwl_spark.lakehouse.migrations.format_11.hop_progress import first_whole_day
@@ -28,10 +29,11 @@ from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow, snapshot_fr
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.mq.algorithm.rules import EXIT
 from clwl_spark.mq.attributes import ATTRIBUTES
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import ObjectType, Via
 from clwl_spark.routing.planning.plans import Planner, RuleSet
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead, lake_semantics
 from clwl_spark.snapshots.snapshot import read_checked_topology
 from clwl_spark.snapshots.table_values import InvalidRowsError, convert_values, repeated_keys
 from clwl_spark.spark.embedded import queries_released
@@ -72,7 +74,7 @@ def store_faulty_ones_again(upgrade: Upgrade) -> None:
     if not lake.exists(SNAPSHOTS.name):
         return
     kept_from = first_whole_day(lake)
-    heads = [head for head in snapshot_catalog(lake).valid if head.changed_tables is None]
+    heads = whole_snapshots(lake)
     ends = [*(head.valid_from or LAST for head in heads[1:]), LAST]
     # No result can rest on a snapshot again once its puts have been deleted.
     heads = [head for head, end in zip(heads, ends, strict=False) if end > kept_from]
@@ -148,8 +150,8 @@ def _signs_of_raw_values(table: Table) -> Iterator[Column]:
 
 
 def _text_columns(table: Table) -> list[str]:
-    names = (column.name for column in table.columns if column.type == "string")
-    return [name for name in names if name != c.SNAPSHOT_ID]
+    names = [column.name for column in table.columns if column.type == "string"]
+    return other_than(names, c.SNAPSHOT_ID)
 
 
 def _cleaned_tables(
@@ -197,7 +199,11 @@ def _with_unmarked_topic_aliases(lake: Lake) -> set[str]:
     to_topics = aliases.join(lake.stored(TOPICS.name), aliases.columns, "left_semi")
     unmarked = to_topics.join(queue_names, aliases.columns, "left_anti")
     unmarked = unmarked.join(from_1_0, c.SNAPSHOT_ID, "left_semi")
-    return {snapshot_id for (snapshot_id,) in distinct_rows(unmarked, c.SNAPSHOT_ID)}
+    return _snapshots_in(unmarked)
+
+
+def _snapshots_in(rows: DataFrame) -> set[str]:
+    return {snapshot_id for (snapshot_id,) in distinct_rows(rows, c.SNAPSHOT_ID)}
 
 
 def _with_outdated_plans(
@@ -206,7 +212,7 @@ def _with_outdated_plans(
     """Return the snapshots with a stored plan whose result or routes would now be different."""
     if not any(release_of(run) < _CURRENT_PLANS or has_first_edition(run) for run in runs):
         return set()
-    planned = {name for (name,) in distinct_rows(lake.read(ROUTE_PLANS.name), c.SNAPSHOT_ID)}
+    planned = _snapshots_in(lake.read(ROUTE_PLANS.name))
     names = [head.snapshot_id for head in heads if head.snapshot_id in planned]
     outdated: set[str] = set()
     for start in range(0, len(names), _SNAPSHOTS_AT_ONCE):
@@ -241,7 +247,7 @@ def _plan_again(lake: Lake, snapshot_ids: Sequence[str]) -> set[str]:
     after = summary(current.plans, current.candidates).distinct()
     differing = before.union(after).groupBy(c.PLAN_ID, "route").count().where(F.col("count") == 1)
     changed = stored.join(differing, c.PLAN_ID, "left_semi")
-    return {name for (name,) in distinct_rows(changed, c.SNAPSHOT_ID)}
+    return _snapshots_in(changed)
 
 
 def _store_again(lake: Lake, head: SnapshotHead, cleaned: Mapping[str, pa.Table]) -> str:

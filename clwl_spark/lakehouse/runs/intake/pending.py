@@ -42,7 +42,7 @@ from clwl_spark.lakehouse.runs.intake.stream import MESSAGE_KEY, first_missing_f
 from clwl_spark.lakehouse.runs.progress import mark_before, mark_in_checkpoint, newest_mark
 from clwl_spark.lakehouse.runs.run_record import NOTHING, UNKNOWN, IntakeMark, Run
 from clwl_spark.lakehouse.runs.runs import begin_run
-from clwl_spark.lakehouse.store.delta_log import logged_transactions
+from clwl_spark.lakehouse.store.delta_log import count_new_rows, logged_transactions
 from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
@@ -488,7 +488,4 @@ def _count_after(lake: Lake, run: Run) -> int | None:
     if routed_upto.version == NOTHING:
         return lake.read(MESSAGES.name).count()
     commits = commits_after(lake, MESSAGES.name, routed_upto.version)
-    if commits is None:
-        return None
-    counts = [commit.new_rows for commit in commits]
-    return None if None in counts else sum(filter(None, counts))
+    return None if commits is None else count_new_rows(commits)
