@@ -11,11 +11,13 @@ from typing import Final
 
 from pyspark.sql import DataFrame, SparkSession
 
-from clwl_spark.spark.conf import serverless_folder
+from clwl_spark.spark.conf import serverless_folder, setting
 from clwl_spark.spark.internals import active_in_jvm, clone_session, has_jvm, with_session
 from clwl_spark.tables.portable import allow_early_times
 
 _ORIGIN: Final = "_clwl_origin"
+_METHOD_LIMIT: Final = "spark.sql.codegen.hugeMethodLimit"
+"""HotSpot interprets a method of over 8,000 bytes, which makes a scan about six times as slow."""
 
 
 @contextmanager
@@ -31,6 +33,7 @@ def session_copy(spark: SparkSession) -> Iterator[SparkSession]:
         return
     setattr(copy, _ORIGIN, spark)
     allow_early_times(copy)
+    copy.conf.set(_METHOD_LIMIT, setting(copy, _METHOD_LIMIT, "8000"))
     with active_in_jvm(copy):
         # Spark does not clone the effect of USE, unless the catalog is its own.
         if copy.catalog.currentCatalog() != (catalog := spark.catalog.currentCatalog()):

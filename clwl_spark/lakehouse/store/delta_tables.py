@@ -145,7 +145,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
-from clwl_spark.tables.require import check_column_types, conform_to_table
+from clwl_spark.tables.require import cast_to_table, check_column_types, conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -824,8 +824,9 @@ class DeltaTables(WritableSource):
             frame = self.memory.read_or_empty(table)
         if frame is None or not span or is_known_empty(frame):
             return frame
-        rows = put_during(conform_to_table(frame, TABLES[table]), span)
-        return self._without_left_out(table, rows)
+        # The caller normalizes the rows. Only the join with `left_out` needs that earlier.
+        with_types = cast_to_table if self.left_out is None else conform_to_table
+        return self._without_left_out(table, put_during(with_types(frame, TABLES[table]), span))
 
     def _copy(self, table: str) -> TableCopy | None:
         """Return what Spark has read of a table's newest version, if only Spark reads the lake."""
