@@ -14,17 +14,11 @@ from itertools import product, starmap
 from pathlib import PurePath
 from typing import Final, Self
 
-from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.deployments import QMGR_NAME
-from clwl_spark.mq.read.dumps import (
-    LAST_KNOWN,
-    ends_within_command,
-    find_dumps,
-    is_failed_dump,
-)
+from clwl_spark.mq.read.dumps import LAST_KNOWN, ends_within_command, find_dumps, is_failed_dump
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.snapshots.archive.documents import text_digest
-from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.input_files import Sources, search_files
 from clwl_spark.spark.filesystem.locations import source_name
 
 _NO_QMGR: Final = ""
@@ -115,6 +109,11 @@ class CaptureFiles:
         main = dict(sorted(candidates, key=lambda candidate: candidate[1].rank))
         return cls(main, file_counts, useless, failures)
 
+    @property
+    def dump_times(self) -> dict[str, datetime]:
+        """The time in the header of each main file that is a dump, by queue manager."""
+        return {qmgr: file.dumped_at for qmgr, file in self.main.items() if file.dumped_at}
+
     def useless_file_of(self, qmgr: str, earlier_file: str = "") -> str:
         """Return the file without any content that should have been a queue manager's dump, or ''.
 
@@ -168,7 +167,7 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
     files: dict[tuple[str, str], DefiningFile] = {}
     paths = {source_name(path): path for path in sources.files}
 
-    def scan(text: str, name: str, _observer: str | None) -> FileReading:
+    def scan(text: str, name: str) -> None:
         # Only its modification time shows that a script was exported again.
         modified = paths[name].stat().st_mtime if name in paths else ""
         files[name, _NO_QMGR] = DefiningFile(
@@ -194,10 +193,8 @@ def _scan(sources: Sources, zone: tzinfo | None) -> dict[tuple[str, str], Defini
                 has_better_dump = earlier and earlier.dumped_at and earlier.rank > file.rank
                 if not has_better_dump:
                     files[name, qmgr] = file
-        return FileReading(name, (), ())
 
-    # `scan` stands in for the parser, so it gets the text of each file.
-    parse_each_file(replace(sources, parse=scan), ignore_progress)
+    search_files(sources, scan)
     return files
 
 

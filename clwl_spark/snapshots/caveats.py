@@ -11,10 +11,8 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.attributes import ATTRIBUTES, OBJECT_TABLES, Role, columns_with_role
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import (
-    TABLES,
-    VIEWS,
-)
+from clwl_spark.spark.frames import collect_dicts
+from clwl_spark.tables import TABLES, VIEWS
 from clwl_spark.tables import columns as c
 
 _MAX_CAVEAT_ROWS: Final = 100_000
@@ -103,8 +101,8 @@ def _read_unmodelled_attributes(source: TableSource, snapshot_id: str, table: st
 
     # The table is large, so collect only the objects that set one of the attributes.
     objects = source.read_or_empty(table, c.SNAPSHOT_ID, [snapshot_id]).select(*columns)
-    flagged = objects.where(F.concat_ws("", *attributes) != "").distinct().collect()
-    return pa.Table.from_pylist([row.asDict() for row in flagged], TABLES[table].arrow(columns))
+    flagged = objects.where(F.concat_ws("", *attributes) != "").distinct()
+    return pa.Table.from_pylist(collect_dicts(flagged), TABLES[table].arrow(columns))
 
 
 def _refusal_caveats(source: TableSource, snapshot_id: str) -> Iterator[Caveat]:

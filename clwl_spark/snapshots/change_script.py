@@ -173,7 +173,7 @@ def _add_object_commands(
             return False
         script.commands.append(old.command("DELETE", {}))
     script.commands.append(new.command("DEFINE", new.values))
-    script.limits += (_secret_warning(new, keyword) for keyword in new.secrets)
+    script.limits += _secret_warnings(new, new.secrets)
     if new.subtype == "QLOCAL":
         script.notes.append(f"{_label(new)} is created empty: no messages are restored.")
     if not new.is_whole:
@@ -191,7 +191,7 @@ def _alter_object(
     removed_secrets = set(old.secrets) - set(new.secrets)
     _add_alter_commands(script, new, changed | removed_secrets, removed_secrets)
     added_secrets = sorted(set(new.secrets) - set(old.secrets))
-    script.limits += (_secret_warning(new, keyword) for keyword in added_secrets)
+    script.limits += _secret_warnings(new, added_secrets)
 
 
 def _add_alter_commands(
@@ -302,5 +302,6 @@ def _label(definition: ObjectDefinition) -> str:
     return commands.parameter(definition.object_type, definition.name)
 
 
-def _secret_warning(definition: ObjectDefinition, keyword: str) -> str:
-    return f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."
+def _secret_warnings(definition: ObjectDefinition, keywords: Iterable[str]) -> Iterator[str]:
+    for keyword in keywords:
+        yield f"Set {keyword} of {_label(definition)} yourself: secrets are not stored."

@@ -18,7 +18,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.mq.attributes import Role, columns_with_role, effective_value
 from clwl_spark.mq.text.lists import other_than
-from clwl_spark.rows import Row, without_keys
+from clwl_spark.rows import Row, pick, without_keys
 from clwl_spark.tables import (
     ACTIONS,
     APPLICATION_STATUS,
@@ -132,7 +132,7 @@ class RowComparison:
         return {tuple(row[key] or "" for key in self.keys): row for row in rows.to_pylist()}
 
     def _signed(self, rows: pa.Table, sign: int) -> pa.Table:
-        columns = {key: rows[key] for key in self.keys}
+        columns = pick(rows, self.keys)
         for name, default in self.columns.items():
             columns[name] = rows[name] if default is None else pc.fill_null(rows[name], default)
         count = rows.num_rows

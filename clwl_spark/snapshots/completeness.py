@@ -26,12 +26,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.rows import Row, without_keys
 from clwl_spark.snapshots.qmgr_rows import RowKey, Tables, defined_rows, make_key
 from clwl_spark.snapshots.table_source import column_tuples
-from clwl_spark.tables import (
-    CAPTURES,
-    QUEUE_MANAGERS,
-    QUEUES,
-    TOPICS,
-)
+from clwl_spark.tables import CAPTURES, QUEUE_MANAGERS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 
 _CAPTURE_SUBJECTS: Final = {QUEUES.name: "QUEUE", TOPICS.name: "TOPIC"}
@@ -71,8 +66,8 @@ class Inventories:
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str]]:
-        captures = self.captures.to_pylist()
-        return {(capture[c.QMGR], capture[c.SUBJECT]) for capture in captures if capture[c.WHOLE]}
+        complete = self.captures.filter(self.captures[c.WHOLE])
+        return set(column_tuples(complete, c.QMGR, c.SUBJECT))
 
     @cached_property
     def _earlier_observers(self) -> dict[tuple[str, str, str], set[str]]:

@@ -188,8 +188,11 @@ class QmgrDefinitions:
         self.suspended = self._read_suspensions(receivers)
         self.objects.sort(key=lambda definition: KIND_ORDER.index(definition.kind))
 
+    def names_of(self, kind: str) -> set[str]:
+        return {definition.name for definition in self.objects if definition.kind == kind}
+
     def _add_remaining_channels(self) -> None:
-        added = {definition.name for definition in self.objects if definition.kind == "channel"}
+        added = self.names_of("channel")
         for (kind, name), row in self._stored.items():
             chltype = row.get(c.SUBTYPE)
             if kind == "channel" and chltype and name not in added:

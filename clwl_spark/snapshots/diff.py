@@ -9,6 +9,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.rows import pick
 from clwl_spark.snapshots import comparison
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values
@@ -43,9 +44,9 @@ class SnapshotDiff:
         """The number of rows added, removed and changed, for each table that has changes."""
         # A row has one entry for each of its attributes, but counts once.
         rows = {(entry[TABLE], tuple(entry[KEY].items()), entry[CHANGE]) for entry in self.changes}
-        tables = sorted({table for table, _, _ in rows}, key=CONFIGURATION_TABLES.index)
-        counts = {table: {"added": 0, "removed": 0, "changed": 0} for table in tables}
-        for table, _key, change in rows:
+        counts: dict[str, dict[str, int]] = {}
+        for table, _key, change in sorted(rows, key=lambda row: CONFIGURATION_TABLES.index(row[0])):
+            counts.setdefault(table, {"added": 0, "removed": 0, "changed": 0})
             counts[table][change.lower()] += 1
         return counts
 
@@ -155,7 +156,7 @@ def _with_typed_values(change: dict[str, Any]) -> dict[str, Any]:
     table = TABLES[change[TABLE]]
     types = {column.name: column.type for column in table.columns}
     column_type = types.get(change[ATTRIBUTE], "string")
-    key = {column: change[KEY][column] for column in among(table.keys, change[KEY])}
+    key = pick(change[KEY], among(table.keys, change[KEY]))
     old = _parse_value(change[OLD], column_type)
     new = _parse_value(change[NEW], column_type)
     return {**change, KEY: key, OLD: old, NEW: new}

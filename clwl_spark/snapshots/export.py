@@ -6,14 +6,13 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 from urllib.parse import quote
 
 import pandas as pd
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
-from clwl_spark.rows import only_keys, without_nulls
 from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.definitions import Omission
 from clwl_spark.snapshots.mqsc_writer import qmgr_file_contents
@@ -21,16 +20,10 @@ from clwl_spark.snapshots.qmgr_rows import (
     JSON_COLUMN,
     OWNER_COLUMN,
     TABLE_COLUMN,
-    TABLES_WITH_VIEWS,
-    defined_rows,
     group_by_table,
-    is_self_display,
-    row_key,
     rows_as_json,
-    self_display_key,
 )
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS
 
 SUFFIX: Final = ".mqsc"
 _FILES_SCHEMA: Final = (
@@ -127,26 +120,10 @@ def _generate_files(batches: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
 
 def _generate_qmgr_files(qmgr: str, rows: Collection[Mapping[str, str]]) -> tuple[object, ...]:
     tables = group_by_table([(row[TABLE_COLUMN], json.loads(row[JSON_COLUMN])) for row in rows])
-    _fill_defaults(qmgr, tables)
     contents, left_out = qmgr_file_contents(qmgr, tables)
     omitted_rows = sum(not omission.column for omission in left_out)
     omissions = [[omission.row, omission.column, omission.why] for omission in left_out]
     return qmgr, contents, len(rows) - omitted_rows, omissions
-
-
-def _fill_defaults(qmgr: str, tables: dict[str, list[dict[str, Any]]]) -> None:
-    """Replace nulls with MQ's defaults in a queue manager's display of its own objects (P1).
-
-    Otherwise ingest would fill them from the definitions.
-    """
-    for table in TABLES_WITH_VIEWS:
-        defined = {
-            self_display_key(row_key(table, row), qmgr): row for row in defined_rows(tables, table)
-        }
-        for row in filter(is_self_display, tables.get(table, ())):
-            definition = defined.get(row_key(table, row), {})
-            only_defined = without_nulls(definition).keys() - without_nulls(row).keys()
-            row.update(only_keys(TOPOLOGY_DEFAULTS[table], only_defined))
 
 
 def _make_empty_folder(folder: Path) -> None:

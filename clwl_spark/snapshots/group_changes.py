@@ -12,16 +12,12 @@ import pyarrow.compute as pc
 
 from clwl_spark.mq.read.captures import DELETED_COPY, DUMP, copy_subject
 from clwl_spark.mq.read.mqsc import parsed_commands
-from clwl_spark.mq.read.records import (
-    Attributes,
-    DisplayObject,
-    FileState,
-    Key,
-)
+from clwl_spark.mq.read.records import Attributes, DisplayObject, FileState, Key
 from clwl_spark.mq.read.values import PREFIX
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, SHARED, ChannelType
 from clwl_spark.snapshots.comparison import effective_values
+from clwl_spark.snapshots.qmgr_rows import is_defined_on
 from clwl_spark.snapshots.sharing_groups import (
     COPY,
     GROUP,
@@ -32,7 +28,7 @@ from clwl_spark.snapshots.sharing_groups import (
     listing_key,
 )
 from clwl_spark.snapshots.table_source import column_tuples
-from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
+from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
@@ -128,9 +124,13 @@ def with_refreshed_copies(base: Tables, states: Sequence[FileState]) -> Tables:
             if _is_of_group({**command.attributes, **command.kept}):
                 is_named = pc.field(c.SUBJECT) == copy_subject(command.kind, command.name)
                 captures = captures.filter(~(is_member & is_named))
-    tables = {**base, CAPTURES.name: captures}
-    refreshed = _groups_of(tables)
-    return {table: refreshed.applied(table, rows) for table, rows in tables.items()}
+    return with_group_objects({**base, CAPTURES.name: captures})
+
+
+def with_group_objects(tables: Tables) -> dict[str, pa.Table]:
+    """Return a snapshot's tables with each group's objects on all of its members."""
+    groups = _groups_of(tables)
+    return {table: groups.applied(table, rows) for table, rows in tables.items()}
 
 
 def _is_deleted_copy() -> pc.Expression:
@@ -208,7 +208,7 @@ def without_superseded_listings(before: Tables, after: Tables) -> Tables:
 
     tables = dict(after)
     for table in _DEFINITION_TABLES:
-        is_of_member = _is_defined_on(table, groups)
+        is_of_member = is_defined_on(table, groups)
         of_members = after[table].filter(is_of_member)
         is_current = [listing_key(table, row) not in superseded for row in of_members.to_pylist()]
         current = of_members.filter(pa.array(is_current, pa.bool_()))
@@ -225,7 +225,7 @@ def _superseded_listings(before: Tables, after: Tables, groups: Membership) -> s
         dropped for dropped in _groups_of(before).listed - listed if dropped.qmgr in with_dump
     }
     for table in _DEFINITION_TABLES:
-        is_of_member = _is_defined_on(table, groups)
+        is_of_member = is_defined_on(table, groups)
         old_rows = before[table].filter(is_of_member)
         new_rows = after[table].filter(is_of_member)
         _, altered = effective_values(table).unmatched(old_rows, new_rows)
@@ -237,11 +237,3 @@ def _superseded_listings(before: Tables, after: Tables, groups: Membership) -> s
         for member in groups.members(listing.qmgr)
     }
     return listed & (on_all_members - changed)
-
-
-def _is_defined_on(table: str, qmgrs: Iterable[str]) -> pc.Expression:
-    """Select these queue managers' definitions, without the records of cluster caches."""
-    is_own = pc.field(c.QMGR).isin(list(qmgrs))
-    if c.OBSERVER not in TABLES[table].names:
-        return is_own
-    return is_own & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER)

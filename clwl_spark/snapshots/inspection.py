@@ -18,16 +18,11 @@ from clwl_spark.snapshots.comparison import CONTENT, NEW, OLD, WRITABLE, stored_
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import frame_at_hand
-from clwl_spark.tables import (
-    TABLES,
-    TOPOLOGY,
-    Table,
-)
+from clwl_spark.tables import TABLES, TOPOLOGY, Table
 from clwl_spark.tables import Column as TableColumn
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.require import conform_to_table
 
-_REQUIRED_TABLES: Final = tuple(table.name for table in TOPOLOGY)
 _IS_NEW: Final = "is_new"
 IS_DELETED: Final = "is_gone"
 """A column of `rows_to_change`: the row must be deleted."""
@@ -92,8 +87,8 @@ def inspect_snapshots(
         )
     frames = dict(tables)
     for name in WRITABLE:
-        if name not in frames and (name in _REQUIRED_TABLES or source.exists(name)):
-            table = TABLES[name]
+        table = TABLES[name]
+        if name not in frames and (table in TOPOLOGY or source.exists(name)):
             frames[name] = frame_at_hand(source.spark, table.arrow(table.names).empty_table())
     return inspect_all(source, snapshot_ids, frames)
 
@@ -108,10 +103,14 @@ def inspect_parsed(
 
     `tables` has all new rows of the snapshot, and `stored` its old tables that were already read.
     """
+    frames = {}
+    counts = {}
     replaced = {}
     changed = {}
     edits = {}
     for name, rows in tables.items():
+        frames[name] = frame_at_hand(source.spark, rows)
+        counts[name] = rows.num_rows
         old = stored.get(name)
         if old is None:
             old = source.in_memory(name, c.SNAPSHOT_ID, [snapshot_id])
@@ -124,8 +123,6 @@ def inspect_parsed(
             latest = pa.Table.from_pylist([pair.new or pair.old for pair in pairs], rows.schema)
             is_deleted = pa.array([pair.new is None for pair in pairs])
             edits[name] = frame_at_hand(source.spark, latest.append_column(IS_DELETED, is_deleted))
-    frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
-    counts = {name: rows.num_rows for name, rows in tables.items()}
     return Inspection(frames, counts, replaced, changed, frozenset(edits), edits)
 
 
@@ -147,6 +144,10 @@ def inspect_all(
         for name, *values in reduce(DataFrame.unionAll, queries).collect():
             summaries[name] = _TableSummary(*values)
 
+    counts = {}
+    replaced = {}
+    changed = {}
+    few = set()
     for name, summary in summaries.items():
         if summary.violation is not None:
             key, violation_json = summary.violation
@@ -154,13 +155,12 @@ def inspect_all(
             raise TopologyError(
                 name, violation["column"], violation.get("value"), key, violation["why"]
             )
-    return Inspection(
-        frames=typed,
-        rows={name: summary.rows or 0 for name, summary in summaries.items()},
-        replaced={name: summary.replaced for name, summary in summaries.items()},
-        changed={name: frozenset(summary.changed) for name, summary in summaries.items()},
-        few=frozenset(name for name in frames if TABLES[name].keys and summaries[name].few),
-    )
+        counts[name] = summary.rows or 0
+        replaced[name] = summary.replaced
+        changed[name] = frozenset(summary.changed)
+        if TABLES[name].keys and summary.few:
+            few.add(name)
+    return Inspection(typed, counts, replaced, changed, frozenset(few))
 
 
 def rows_to_change(

@@ -14,6 +14,7 @@ from clwl_spark.tables import (
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
     QUEUES,
+    STATUS_TABLES,
     TOPICS,
 )
 from clwl_spark.tables import columns as c
@@ -34,6 +35,11 @@ def distinct(rows: pa.Table, column: str, **wanted: object) -> set[str]:
     for name, value in wanted.items():
         rows = rows.filter(pc.equal(rows[name], value))
     return set(filter(None, pc.unique(rows[column]).to_pylist()))
+
+
+def distinct_in_statuses(read: ReadTable, column: str, **wanted: object) -> set[str]:
+    """Return the `distinct` values of a column in both tables of channel status."""
+    return set().union(*(distinct(read(table), column, **wanted) for table in STATUS_TABLES))
 
 
 def defined_qmgrs(table: ReadTable) -> set[str]:

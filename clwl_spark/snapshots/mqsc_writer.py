@@ -15,13 +15,12 @@ from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS, column_default
 from clwl_spark.mq.read import values
 from clwl_spark.mq.read.display import SECOND_COLUMN
-from clwl_spark.mq.read.merge import KEYS
 from clwl_spark.mq.read.records import BESIDE, PARTIAL, UNIFORM
 from clwl_spark.mq.read.security import rule_command
 from clwl_spark.mq.read.strict import rejection_reason
 from clwl_spark.mq.read.values import INCOMPLETE
 from clwl_spark.mq.text.lists import other_than
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, only_keys, without_nulls
 from clwl_spark.snapshots.definitions import (
     ObjectDefinition,
     Omission,
@@ -33,8 +32,8 @@ from clwl_spark.snapshots.definitions import (
     row_label,
     timestamp_attributes,
 )
-from clwl_spark.snapshots.qmgr_rows import defined_rows
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER
+from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, defined_rows, row_key
+from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TOPOLOGY_DEFAULTS
 from clwl_spark.tables import columns as c
 
 Pairs = list[tuple[str, str]]
@@ -153,23 +152,14 @@ def _rows_to_display(table: str, rows: Sequence[Row], qmgr: str) -> list[Row]:
     """Select the snapshot rows that an export writes as DISPLAY output and not as MQSC commands."""
     is_display_only = table in _DISPLAY_ONLY_TABLES
     visible = [row for row in rows if is_display_only or row.get(c.OBSERVER) == qmgr]
-    if not is_display_only and table in KEYS:
-        defined = {
-            _object_key(table, row): row for row in rows if row.get(c.OBSERVER) == DEFAULT_OBSERVER
-        }
-        # Ingest would fill a null from the definition, so it is written as MQ's default.
+    if table in TABLES_WITH_VIEWS:
+        by_key = {row_key(table, row): row for row in rows}
+        # Ingest would fill a null from the definition, so it is written as MQ's default (P1).
         for position, row in enumerate(visible):
-            definition = defined.get(_object_key(table, row), {})
-            visible[position] = row | {
-                column: column_default(table, column)
-                for column, value in row.items()
-                if value is None and definition.get(column) is not None
-            }
+            definition = by_key.get(row_key(table, row).seen_by(DEFAULT_OBSERVER), {})
+            only_defined = without_nulls(definition).keys() - without_nulls(row).keys()
+            visible[position] = row | only_keys(TOPOLOGY_DEFAULTS[table], only_defined)
     return sorted(visible, key=lambda row: row_label(table, row))
-
-
-def _object_key(table: str, row: Row) -> tuple[object, ...]:
-    return tuple(map(row.get, other_than(KEYS[table], c.OBSERVER)))
 
 
 def _cluster_channel_record(qmgr: str, row: Row) -> _Record:
@@ -284,9 +274,7 @@ def qmgr_file_contents(qmgr: str, rows: Tables) -> tuple[list[str], list[Omissio
     first_definitions, *further_files = _definitions_by_file(defined.objects)
 
     # Subscriptions that no command defines are written as DISPLAY output.
-    defined_subscriptions = {
-        definition.name for definition in defined.objects if definition.kind == "sub"
-    }
+    defined_subscriptions = defined.names_of("sub")
     other_subscriptions = [
         row for row in rows.get("subscriptions", ()) if row[c.SUB_NAME] not in defined_subscriptions
     ]

@@ -15,6 +15,7 @@ from clwl_spark.mq.attributes import OBJECT_TABLES
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.snapshots.default_view import CACHED_MARK, COMPARED, cached_columns
 from clwl_spark.snapshots.qmgr_rows import as_displayed, is_self_display
+from clwl_spark.snapshots.table_source import collect_column
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import TABLES
 from clwl_spark.tables import columns as c
@@ -48,10 +49,10 @@ def frame_with_own_definitions(table: str, rows: DataFrame) -> DataFrame:
     if table not in COMPARED:
         return rows
     name = OBJECT_TABLES[table].name
-    marked = rows.where(F.col(c.SOURCE).contains(CACHED_MARK)).select(name).collect()
+    marked = collect_column(rows.where(F.col(c.SOURCE).contains(CACHED_MARK)), name)
     if not marked:
         return rows
-    is_affected = F.col(name).isin(sorted({value for (value,) in marked}))
+    is_affected = F.col(name).isin(sorted(set(marked)))
     affected = to_arrow(rows.where(is_affected)).cast(TABLES[table].arrow(rows.columns))
     corrected = frame_from_arrow(rows.sparkSession, with_own_definitions(table, affected))
     return rows.where(~is_affected).unionByName(corrected)

@@ -7,7 +7,7 @@ records which, so that they can be filled in again when the definition changes.
 Source: CONTRACT, "What MQ's texts become", 1.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import reduce
 from itertools import repeat
 from typing import Any, Final
@@ -24,14 +24,7 @@ from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QueueType
 from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    QUEUE_MANAGERS,
-    QUEUES,
-    TABLES,
-    TOPICS,
-    Table,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, TABLES, TOPICS, Table
 from clwl_spark.tables import columns as c
 
 OWNER_COLUMN: Final = "text_of"
@@ -186,6 +179,14 @@ def is_self_display(row: Mapping[str, Any]) -> bool:
 def is_owners_view(col: Callable[[str], Any]) -> Any:  # noqa: ANN401
     """Match definitions and owners' displays of their objects, with Spark's or Arrow's columns."""
     return (col(c.OBSERVER) == DEFAULT_OBSERVER) | (col(c.OBSERVER) == col(c.QMGR))
+
+
+def is_defined_on(table: str, qmgrs: Iterable[str]) -> pc.Expression:
+    """Select these queue managers' definitions, without the records of cluster caches."""
+    is_own = pc.field(c.QMGR).isin(list(qmgrs))
+    if c.OBSERVER not in TABLES[table].names:
+        return is_own
+    return is_own & (pc.field(c.OBSERVER) == DEFAULT_OBSERVER)
 
 
 def defined_rows(tables: Tables, table: str) -> list[Row]:

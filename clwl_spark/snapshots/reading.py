@@ -38,7 +38,7 @@ from clwl_spark.snapshots.group_changes import (
 from clwl_spark.snapshots.input_files import Sources, find_sources, list_skipped, read_with_notes
 from clwl_spark.snapshots.qmgr_rows import TABLES_WITH_VIEWS, RowKey, row_key, row_owners
 from clwl_spark.snapshots.qmgr_update import UNCOUNTED, Neighbours, UpdatedRows, apply_qmgr_files
-from clwl_spark.snapshots.table_source import TableSource, column_tuples
+from clwl_spark.snapshots.table_source import TableSource, column_tuples, with_snapshot_id
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables import (
@@ -53,7 +53,8 @@ from clwl_spark.tables import columns as c
 
 Tables = Mapping[str, pa.Table]
 
-ON_DEMAND: Final = frozenset(table.name for table in (CLUSTER_SENDERS, *ADMINISTRATION))
+_RARE: Final = frozenset(table.name for table in ADMINISTRATION)
+ON_DEMAND: Final = _RARE | {CLUSTER_SENDERS.name}
 """Tables that are created and reported only once a file gives them a row."""
 _COUNTED: Final = other_than(CONTENT, *UNCOUNTED)
 _LINE_AND_NOTES: Final = re.compile(r":\d+(?:, .*)?$")
@@ -153,8 +154,7 @@ def read_snapshot(
 
 def reported_counts(given: Counter[str]) -> dict[str, int]:
     """Select the row counts per table that an ingest summary shows."""
-    rare = {table.name for table in ADMINISTRATION}
-    return {table: given[table] for table in _COUNTED if given[table] or table not in rare}
+    return {table: given[table] for table in _COUNTED if given[table] or table not in _RARE}
 
 
 def _repeatable_files(
@@ -317,9 +317,8 @@ def _in_snapshot(table: str, rows: pa.Table | None, snapshot_id: str) -> pa.Tabl
     schema = _arrow_schema(table)
     if rows is None or not rows.num_rows:
         return schema.empty_table()
-    ids = pa.repeat(snapshot_id, rows.num_rows)
-    columns = [ids if name == c.SNAPSHOT_ID else rows[name] for name in schema.names]
-    return pa.table(columns, schema=schema)
+    named = with_snapshot_id(rows.select(schema.names), snapshot_id)
+    return pa.table(named.columns, schema=schema)
 
 
 def reject_rows(snapshot_id: str, rejects: Iterable[Reject]) -> pa.Table:

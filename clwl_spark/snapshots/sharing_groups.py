@@ -29,7 +29,7 @@ from clwl_spark.snapshots.qmgr_rows import (
     is_owners_view,
     row_key,
 )
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import CAPTURES, DEFINITIONS, QUEUE_MANAGERS, QUEUE_STATUS, QUEUES, TABLES
 from clwl_spark.tables import columns as c
@@ -259,8 +259,8 @@ class SharingGroups:
 
     @cached_property
     def _complete_captures(self) -> set[tuple[str, str, str]]:
-        rows = self._member_rows(CAPTURES.name).to_pylist()
-        return {(row[c.SNAPSHOT_ID], row[c.QMGR], row[c.SUBJECT]) for row in rows if row[c.WHOLE]}
+        rows = self._member_rows(CAPTURES.name)
+        return set(column_tuples(rows.filter(rows[c.WHOLE]), c.SNAPSHOT_ID, c.QMGR, c.SUBJECT))
 
     def _rows_for_all_members(self, table: str, names: Collection[str]) -> list[Row]:
         """Return the members' rows with these names, after each has got its group's objects."""

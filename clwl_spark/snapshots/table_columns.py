@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
 from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.text.lists import among, other_than
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import without_empty, without_keys
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.tables import STATUS_TABLES, TABLES, VIEWS, Table
 from clwl_spark.tables import columns as c
@@ -180,17 +180,16 @@ def match_columns(
     """Find a table's columns among the user's fields. `ignore` has `[TABLE.]PATTERN` values."""
     by_name = labels_by_name(f"table '{table.name}'", labels)
     stated = _stated_fields(table, by_name.keys(), fields)
-    free = [label for name, label in by_name.items() if name not in stated.values()]
+    free = without_keys(by_name, stated.values())
 
     found = {column: _find_label(table, column, free) for column in readable_columns(table)}
     # dbt, SQLMesh and dlt name the end like the start. No wildcard may hide it.
     end_name = re.sub(r"(valid.?)from$", r"\1to", stated.get(AS_OF, ""))
-    ends = (label for label in free if label.strip().lower() == end_name)
-    found |= {AS_OF: None, VALID_TO: next(ends, None)}
+    found |= {AS_OF: None, VALID_TO: free.get(end_name)}
     # If one of these were ignored, a deleted object would still take messages.
-    found[IS_DELETED] = _first_like(_DELETION_FIELDS, free)
+    found[IS_DELETED] = _first_like(_DELETION_FIELDS, free.values())
     if not found[VALID_TO]:
-        found[VALID_TO if VALID_TO in stated else ENDED] = _first_like(_END_FIELDS, free)
+        found[VALID_TO if VALID_TO in stated else ENDED] = _first_like(_END_FIELDS, free.values())
     # A field with the name of a column that the user has emptied is ignored on request.
     emptied = [found[column] for column, name in stated.items() if not name]
     found |= {column: by_name.get(name) for column, name in stated.items()}
@@ -230,17 +229,16 @@ def _stated_fields(table: Table, names: Collection[str], fields: Fields) -> dict
     return stated
 
 
-def _find_label(table: Table, column: str, labels: Sequence[str]) -> str | None:
+def _find_label(table: Table, column: str, by_name: Mapping[str, str]) -> str | None:
     """Find a column by its name, or else by its MQSC keyword, such as PUT for put_enabled."""
     keyword = KEYWORDS.get(table.name, {}).get(column, column)
     names = (column, keyword, *_OTHER_KEYWORDS.get(column, ()))
     spellings = map(_letters, other_than(names, *_EVERYDAY_WORDS))
-    exact = (label for label in labels if label.strip().lower() == column)
-    similar = (label for name in spellings for label in labels if _letters(label) == name)
-    return next(exact, None) or next(similar, None)
+    similar = (label for name in spellings for label in by_name.values() if _letters(label) == name)
+    return by_name.get(column) or next(similar, None)
 
 
-def _first_like(letters: re.Pattern[str], labels: Sequence[str]) -> str | None:
+def _first_like(letters: re.Pattern[str], labels: Iterable[str]) -> str | None:
     return next((label for label in labels if letters.fullmatch(_letters(label))), None)
 
 

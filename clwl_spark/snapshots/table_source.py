@@ -116,6 +116,10 @@ class TableSource(ABC):
         rows = self.in_memory(table, column, values, or_empty=False)
         return cast("list[dict[str, Any]]", rows.to_pylist())
 
+    def tables_of(self, snapshot_id: str, tables: Iterable[str]) -> dict[str, pa.Table]:
+        """Read a snapshot's rows of some tables into Arrow, by table."""
+        return {table: self.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]) for table in tables}
+
     def is_known_without(self, table: str, column: str, values: Values) -> bool:
         """Return whether it is known, without a query, that no row has one of some values."""
         # With a limit of 0 rows, the result is None if there is any, or if a query would be needed.
@@ -238,6 +242,15 @@ def select_rows(rows: pa.Table, column: str, values: Values, names: Sequence[str
 def with_snapshot_id(rows: pa.Table, snapshot_id: str) -> pa.Table:
     position = rows.column_names.index(c.SNAPSHOT_ID)
     return rows.set_column(position, rows.field(position), pa.repeat(snapshot_id, rows.num_rows))
+
+
+def by_snapshot_id(rows: pa.Table) -> dict[str, dict[str, Any]]:
+    """Index the rows of a table that has one for each snapshot."""
+    return {row[c.SNAPSHOT_ID]: row for row in rows.to_pylist()}
+
+
+def collect_column(frame: DataFrame, column: str) -> list[Any]:
+    return [row[column] for row in frame.select(column).collect()]
 
 
 def column_tuples(rows: pa.Table, *columns: str) -> list[tuple[Any, ...]]:

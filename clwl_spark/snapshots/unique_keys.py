@@ -7,14 +7,10 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.snapshots.views import (
-    TOPOLOGY_DEFAULTS,
-    TopologyFrames,
-)
+from clwl_spark.snapshots.table_source import collect_column
+from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, TopologyFrames
 from clwl_spark.spark.materialize import is_known_unique
-from clwl_spark.tables import (
-    TABLES,
-)
+from clwl_spark.tables import TABLES
 
 _MAX_KEYS_IN_ERROR: Final = 3
 
@@ -29,7 +25,7 @@ def check_unique_keys(topology: TopologyFrames) -> None:
         return
     # Grouping many statuses by a hash takes a twentieth of the time that their keys take.
     collisions = (_name_if_hash_repeats(topology, table) for table in unchecked)
-    suspects = [row["table"] for row in reduce(DataFrame.unionAll, collisions).collect()]
+    suspects = collect_column(reduce(DataFrame.unionAll, collisions), "table")
     if not suspects:
         return
     duplicates = reduce(

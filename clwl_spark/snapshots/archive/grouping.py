@@ -114,6 +114,10 @@ def dumps_among(entries: Iterable[Entry]) -> list[Entry]:
     return [entry for entry in entries if entry.subjects]
 
 
+def dated_among(entries: Iterable[Entry]) -> list[Entry]:
+    return [entry for entry in entries if entry.is_dated]
+
+
 def of_kind(entries: Iterable[Entry], kind: Kind) -> list[Entry]:
     return [entry for entry in entries if entry.document.kind == kind]
 
@@ -167,7 +171,7 @@ class Capture:
 
 
 def _status_series(entries: Iterable[Entry]) -> Iterable[list[Entry]]:
-    dated = [entry for entry in of_kind(entries, Kind.STATUS) if entry.is_dated]
+    dated = dated_among(of_kind(entries, Kind.STATUS))
     return group_by(dated, lambda entry: entry.series).values()
 
 
@@ -180,7 +184,7 @@ def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> lis
         Entry(document, name.removeprefix(root), zone=zone) for document, name in names.items()
     ]
 
-    dated = [entry for entry in entries if entry.is_dated]
+    dated = dated_among(entries)
     dumped: set[str] = set()
     for entry in of_kind(dated, Kind.DUMP):
         entry.subjects = entry.document.qmgrs or (without_times(entry.path),)

@@ -15,6 +15,7 @@ from clwl_spark.snapshots.archive.grouping import (
     Capture,
     Entry,
     as_entries,
+    dated_among,
     dumps_among,
     group_captures,
     of_kind,
@@ -65,9 +66,10 @@ def capture_sources(sources: Sources, capture: Capture) -> Sources:
 
 def _limited_to(sources: Sources, entries: Sequence[Entry]) -> Sources:
     parts = defaultdict(set)
+    names = set()
     for entry in entries:
         parts[entry.document.name].add(entry.document.part)
-    names = {entry.document.file for entry in entries}
+        names.add(entry.document.file)
     files = tuple(path for path in sources.files if source_name(path) in names)
     # The projects are part of a snapshot's name, which is then the same as a nightly job's.
     projects = tuple(each for each in sources.projects if any(map(each.has, map(str, files))))
@@ -140,7 +142,7 @@ def merged_dumps(entries: Sequence[Entry]) -> tuple[Reject, ...]:
             owner = document.qmgrs or entry.path.rpartition("/")[2]
             versions[owner, document.method][document.digest] = document.name
     merged = []
-    dated = [entry.document for entry in entries if entry.is_dated]
+    dated = [entry.document for entry in dated_among(entries)]
     for (subject, method), names in versions.items():
         # With rotated files, only the older ones have a date. `latest` is a copy of one of them.
         qmgrs = subject if isinstance(subject, tuple) else ()
