@@ -82,8 +82,7 @@ def effects_of(
     # Count what the hosts really got, because bindings can keep messages where they were.
     old_hosts = _by_host(old)
     gains = _differences(old_hosts, _by_host(new))
-    gainers = [host for host, gain in gains.items() if gain > 0]
-    moved = sum(received.get(host, 0) - old_hosts.get(host, 0) * total for host in gainers)
+    moved = sum(received.get(host, 0) - old_hosts.get(host, 0) * total for host in _gainers(gains))
     parts = [
         (eliminating, _differences(old_hosts, _by_host(between))),
         (weighting, _differences(_by_host(between), _by_host(new))),
@@ -105,8 +104,12 @@ def effects_of(
 
 
 def _effect(edit: Edit, messages: float, gains: Mapping[str, float]) -> Effect:
-    gained = [host for host, gain in gains.items() if gain > 0]
+    gained = _gainers(gains)
     return Effect(edit, messages, gained, gains.keys() - gained)
+
+
+def _gainers(gains: Mapping[str, float]) -> list[str]:
+    return [host for host, gain in gains.items() if gain > 0]
 
 
 def _pins(edit: Edit, before: PutPlan, now: PutPlan) -> bool:

@@ -7,7 +7,7 @@ for all of them. It is identified by its first position, which `edits` explains.
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Final
 
@@ -113,7 +113,7 @@ class ChoiceChange:
 
     def to_json(self) -> Row:
         """Return the change, with its times in ISO 8601."""
-        document = {each.name: getattr(self, each.name) for each in fields(self)}
+        document = asdict(self)
         del document["column"]
         return document | {
             "at": format_timestamp(self.at),
@@ -282,11 +282,23 @@ def _sum_effects(
     found: Sequence[tuple[Effect, _Chooser]], heads: Sequence[SnapshotHead]
 ) -> ChoiceChange:
     """Combine the effects that one edit had on all choosers."""
-    effects = [effect for effect, _ in found]
-    edit = effects[0].edit
+    observers = set()
+    messages = []
+    queues: set[str] = set()
+    gained: set[str] = set()
+    lost: set[str] = set()
+    for effect, chooser in found:
+        observers.add(effect.edit.subject.observer)
+        messages.append(effect.messages)
+        queues.update(chooser.names)
+        gained.update(effect.gained)
+        lost.update(effect.lost)
+
+    first_effect, _ = found[0]
+    edit = first_effect.edit
     first = edit.positions[0]
-    observers = {effect.edit.subject.observer for effect in effects}
     texts = edit.value_texts()
+    is_only_cached = observers.isdisjoint((DEFAULT_OBSERVER, edit.subject.qmgr))
     return ChoiceChange(
         at=from_epoch_micros(heads[first].valid_from or 0),
         until=None if edit.end is None else from_epoch_micros(heads[edit.end].valid_from or 0),
@@ -297,15 +309,13 @@ def _sum_effects(
         qmgr=edit.subject.qmgr,
         name=edit.subject.name,
         object=edit.object,
-        observers=()
-        if observers & {DEFAULT_OBSERVER, edit.subject.qmgr}
-        else (*sorted(observers),),
+        observers=tuple(sorted(observers)) if is_only_cached else (),
         column=edit.subject.column,
         attribute=edit.keyword,
         old=texts[0],
         new=" -> ".join(dict.fromkeys(texts[1:])),
-        messages=max(round(sum(effect.messages for effect in effects)), 0),
-        queues=tuple(sorted({name for _, chooser in found for name in chooser.names})),
-        gained=tuple(sorted({host for effect in effects for host in effect.gained})),
-        lost=tuple(sorted({host for effect in effects for host in effect.lost})),
+        messages=max(round(sum(messages)), 0),
+        queues=tuple(sorted(queues)),
+        gained=tuple(sorted(gained)),
+        lost=tuple(sorted(lost)),
     )

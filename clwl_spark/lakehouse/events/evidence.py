@@ -46,22 +46,23 @@ class Evidence:
     def __init__(self, lake: Lake, period: Period, events: Events) -> None:
         self._period = period
         self._gaps: list[Gap] = []
-        # The first four are earlier events that the snapshot does not reflect, because it has no
-        # status, its status is copied from its base, or its definitions or statuses were taken
-        # before it starts.
-        self._facts = [
+        # The snapshot does not reflect these earlier events, because it has no status, its status
+        # is copied from its base, or its definitions or statuses were taken before it starts.
+        earlier = [
             *_continued_outages(lake, period, events),
             *_inherited_events(lake, period, events),
             *_events_since_definitions(period, events),
             *_events_since_status(lake, period, events),
-            *events.between(period.start, period.end),
         ]
+        start = from_epoch_micros(period.start)
+        self._facts = [event | {AT: start} for event in earlier]
+        self._facts += events.between(period.start, period.end)
         capture = Network(Snapshot.of(lake, period.head.snapshot_id), {})
-        following = Network(Snapshot.of(lake, period.next.snapshot_id), {}) if period.next else None
-        if following:
+        following = None
+        if period.next:
+            following = Network(Snapshot.of(lake, period.next.snapshot_id), {})
             self._add_next_capture(lake, capture, following)
         self.estate = Estate(lake, capture.snapshot, self._facts)
-        start = from_epoch_micros(period.start)
         self._outages = OutageReader(self.estate, capture, following, start)
 
     def _add_next_capture(self, lake: Lake, capture: Network, following: Network) -> None:
@@ -115,8 +116,7 @@ def _continued_outages(lake: Lake, period: Period, events: Events) -> list[Row]:
     if not outages:
         return []
     captured = {qmgr for qmgr, *_ in _statuses(lake, period.head.snapshot_id)}
-    start = from_epoch_micros(period.start)
-    return [outage | {AT: start} for outage in outages if outage[c.QMGR] not in captured]
+    return [outage for outage in outages if outage[c.QMGR] not in captured]
 
 
 def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
@@ -129,7 +129,7 @@ def _events_since_definitions(period: Period, events: Events) -> Iterator[Row]:
     for event in filterfalse(is_status_event, events.between(since, period.start)):
         captured_at = period.defined_at.get(changed_table(event), since)
         if captured_at <= to_epoch_micros(event[AT]):
-            yield event | {AT: from_epoch_micros(period.start)}
+            yield event
 
 
 def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence[Row]:
@@ -148,7 +148,7 @@ def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence
         # snapshot's start.
         taken_at = event.get(c.CHANNEL) and times.status_time(event[c.QMGR], event[c.CHANNEL])
         if taken_at and taken_at <= to_epoch_micros(event[AT]):
-            repeated.append(event | {AT: from_epoch_micros(period.start)})
+            repeated.append(event)
     return repeated
 
 
@@ -173,8 +173,8 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
     """Return the earlier channel events that still apply to a snapshot created with --base.
 
     Such a snapshot copies the statuses that its own files lack from its base. The copies do not
-    reflect the events since the base's start, so those events are returned, dated at this period's
-    start. The base may itself have a base, back to the time `inherited_from`.
+    reflect the events since the base's start, so those events are repeated at this period's start.
+    The base may itself have a base, back to the time `inherited_from`.
     """
     earlier_events = events.between(period.inherited_from, period.start)
     undecided = list(filter(is_status_event, earlier_events))
@@ -198,7 +198,7 @@ def _inherited_events(lake: Lake, period: Period, events: Events) -> list[Row]:
         inherited = undecided[first:] + inherited
         undecided = undecided[:first]
         head = base
-    return [event | {AT: from_epoch_micros(period.start)} for event in inherited]
+    return inherited
 
 
 def _statuses(lake: Lake, snapshot_id: str) -> set[tuple[Any, ...]]:

@@ -25,7 +25,7 @@ from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
-from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.snapshots.table_source import by_snapshot_id, column_tuples
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.tables import (
     CAPTURE_TIMES,
@@ -37,10 +37,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ATTRIBUTES, ORIGIN
-from clwl_spark.tables.timestamps import (
-    LAST,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import LAST, to_epoch_micros
 from clwl_spark.tables.topology import FIRST_STATUS, ZONES
 
 EVENT_TABLES: Final = (STATUS_EVENTS.name, CONFIG_EVENTS.name)
@@ -199,7 +196,7 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
     snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
     load_times = dict(column_tuples(snapshots, c.SNAPSHOT_ID, c.LOADED_AT))
     dated = lake.in_memory(CAPTURE_TIMES.name, names=(c.SNAPSHOT_ID, FIRST_STATUS, ZONES))
-    capture_times = {row[c.SNAPSHOT_ID]: row for row in dated.to_pylist()}
+    capture_times = by_snapshot_id(dated)
     defined_at = _definition_times(lake)
 
     # If C is based on B, and B on A, all three inherit from A's start.

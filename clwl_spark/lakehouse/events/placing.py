@@ -29,7 +29,7 @@ from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import length_limits
-from clwl_spark.rows import Row, only_keys
+from clwl_spark.rows import Row, only_keys, without_keys
 from clwl_spark.tables import columns as c
 
 
@@ -90,7 +90,8 @@ class Placing:
             time.replace(second=0, microsecond=0): time for time in sorted(times) if time < end
         }
         for now in last_by_minute.values():
-            reported = [change for change in self._pending(recorded) if recorded[change] <= now]
+            pending = without_keys(recorded, self._applied)
+            reported = [change for change, time in pending.items() if time <= now]
             self._apply(reported, now)
             self._apply_due(windows, now)
         return only_keys(self._applied, windows)
@@ -102,7 +103,8 @@ class Placing:
         After its window it is *certain*, and is held back only if it would harm a put that neither
         capture harms. Changes that are held back are tried again at a later time.
         """
-        due = [change for change in self._pending(windows) if windows[change].likeliest <= now]
+        pending = without_keys(windows, self._applied)
+        due = [change for change, window in pending.items() if window.likeliest <= now]
         # A lower MAXDEPTH is never guessed, because trying a single put does not show its harm.
         guessed = [
             change
@@ -119,9 +121,6 @@ class Placing:
 
     def _puts_affected_by(self, differences: Iterable[Difference]) -> set[Put]:
         return set().union(*map(self._possible_puts, differences))
-
-    def _pending(self, differences: Iterable[Difference]) -> list[Difference]:
-        return [change for change in differences if change not in self._applied]
 
     def _apply(self, differences: Collection[Difference], time: datetime) -> None:
         self._applied.update(dict.fromkeys(differences, time))

@@ -40,6 +40,7 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     TimelinePatch,
     forget_plans,
     require_unused_names,
+    stored_patches,
     write_timeline,
 )
 from clwl_spark.routing.arrow_rows import as_tuples
@@ -60,12 +61,7 @@ from clwl_spark.tables.counts import FIRST_PUT
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.loading import AT, EVENTS_DIGEST
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
-from clwl_spark.tables.timestamps import (
-    FIRST,
-    LAST,
-    format_timestamp,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import FIRST, LAST, format_timestamp, to_epoch_micros
 from clwl_spark.tables.topology import REMOVED, ROW_KEY, ROW_VALUES
 
 
@@ -153,9 +149,9 @@ def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
         if changes := evidence.estate.pop_changes():
             patches.append(TimelinePatch(f"{base}@{format_timestamp(time)}", time, changes))
 
-    # A stored patch's `root` is its base. The patches are kept up to the first one that differs,
-    # and only the events after the last kept patch are reported.
-    stored = [name for name, stored_patch in lake.patches().items() if stored_patch.root == base]
+    # The patches are kept up to the first one that differs, and only the events after the last kept
+    # patch are reported.
+    stored = stored_patches(lake, base)
     unchanged = _count_unchanged(lake, period, stored, patches)
     kept = patches[:unchanged]
     added = patches[unchanged:]

@@ -9,7 +9,7 @@ from clwl_spark.lakehouse.ingest.archive_index import SkippedCapture
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.archive.documents import Document, Kind
-from clwl_spark.snapshots.archive.grouping import Entry
+from clwl_spark.snapshots.archive.grouping import Entry, dumps_among
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import CAPTURE_LOG
 from clwl_spark.tables import columns as c
@@ -37,7 +37,7 @@ def find_compressed_days(
         return
     dump_times = _dump_times(lake)
     known_days = {dumped_at.astimezone(zone).date() for dumped_at in dump_times}
-    known_days |= {entry.day for entry in entries if entry.subjects}
+    known_days |= {dump.day for dump in dumps_among(entries)}
     for entry in compressed:
         if entry.day in known_days:
             continue

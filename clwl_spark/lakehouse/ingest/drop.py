@@ -87,7 +87,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
 def _stale_since(lake: Lake, snapshot_id: str) -> datetime | None:
     """Return from which put time results become stale if a snapshot is dropped; None if none do."""
-    head = next(head for head in snapshot_catalog(lake).ordered if head.snapshot_id == snapshot_id)
+    head = snapshot_catalog(lake).head(snapshot_id)
     if head.valid_from is None or not lake.count(RUNS.name):
         return None
     start = from_epoch_micros(head.valid_from)

@@ -26,7 +26,7 @@ def describe_gaps(source: TableSource, snapshot: str, dumps: CaptureFiles | None
         for reject in source.in_memory(INGEST_REJECTS.name, c.SNAPSHOT_ID, [snapshot]).to_pylist():
             if STATEMENT.search(reject["text"]) or reject["text"] in DISPUTES:
                 yield f"{reject['file']}:{reject['line']} was rejected ({reject[c.REASON]})"
-        tables = {table: source.in_memory(table, c.SNAPSHOT_ID, [snapshot]) for table in CONTENT}
+        tables = source.tables_of(snapshot, CONTENT)
         search = GapSearch(tables, dumps, datetime.now(UTC), Previous(), GapPolicy(MAX_LAG))
         # Messages for a queue manager that is missing are unknown already.
         captures = [each for each in search.captures() if each.state != CaptureState.MISSING]

@@ -21,14 +21,19 @@ import pyarrow.compute as pc
 
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.ingest.partial_exports import DEFINING, PartialExport, channels_down_to
-from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.lakehouse.stored_snapshots.capture_log import (
+    CaptureState,
+    QmgrCapture,
+    gap_states,
+    read_log,
+)
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.capture_files import CaptureFiles, DefiningFile
 from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.default_view import full_repositories
-from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct
+from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct, distinct_in_statuses
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.snapshots.table_source import TableSource
@@ -213,7 +218,7 @@ class GapSearch:
         log = self.previous.log
         known = self.defined | self.previous.defined
         known |= {qmgr for qmgr in log if log[qmgr].state != CaptureState.RETIRED}
-        known |= {qmgr for qmgr, file in self.files.main.items() if file.dumped_at}
+        known |= self.files.dump_times.keys()
 
         # A running channel shows that its target exists, unless that has one of MQ's temporary
         # names. Known cluster members are not expected, though: a team may dump only part of a
@@ -333,8 +338,8 @@ class GapSearch:
     def _newest_dump(self) -> datetime:
         """The time of the capture's newest dump, or the capture's start if it has no dated one."""
         now = datetime.now(UTC)  # One wrong clock must not make all the other dumps old.
-        times = (file.dumped_at for file in self.files.main.values())
-        return max((time for time in times if time and time <= now), default=self.start)
+        times = self.files.dump_times.values()
+        return max((time for time in times if time <= now), default=self.start)
 
     def _state_of_absent(self, qmgr: str) -> CaptureState:
         # It has a file, but that gave no definitions.
@@ -403,9 +408,7 @@ class GapSearch:
         names = set(self.files.counts)
         for table in (CLUSTER_CHANNELS.name, QUEUES.name, CAPTURES.name, *STATUS_TABLES):
             names |= distinct(self.tables[table], c.QMGR)
-        for table in STATUS_TABLES:
-            names |= distinct(self.tables[table], c.REMOTE_QMGR)
-        return names
+        return names | distinct_in_statuses(self.tables.__getitem__, c.REMOTE_QMGR)
 
     @cached_property
     def _channels_without_receiver(self) -> set[str]:
@@ -511,12 +514,10 @@ class GapSearch:
 
     def _is_in_use(self, qmgr: str) -> bool:
         """Return whether a channel runs to it, it has shown a status, or it has later puts."""
-        for table in STATUS_TABLES:
-            status = self.tables[table]
-            reporting = distinct(status, c.QMGR)
-            reached = distinct(status, c.REMOTE_QMGR, status="RUNNING")
-            if qmgr in reporting | reached:
-                return True
+        reporting = distinct_in_statuses(self.tables.__getitem__, c.QMGR)
+        reached = distinct_in_statuses(self.tables.__getitem__, c.REMOTE_QMGR, status="RUNNING")
+        if qmgr in reporting | reached:
+            return True
         return bool(self.still_putting([qmgr]))
 
     def _not_proven_retired(self, states: Mapping[str, CaptureState]) -> set[str]:
@@ -534,7 +535,7 @@ class GapSearch:
         # has. Its gaps count too, as it is unknown what they would have shown.
         with_status = distinct(self.previous.table(CHANNEL_STATUS.name), c.QMGR)
         with_view = distinct(self.previous.table(CLUSTER_CHANNELS.name), c.OBSERVER)
-        gaps = {qmgr for qmgr, earlier in self.previous.log.items() if earlier.is_gap}
+        gaps = set(gap_states(self.previous.log.values()))
         witnesses = with_status | with_view | gaps
         absent = {qmgr for qmgr, state in states.items() if state in _ABSENT_STATES}
         without_any_file = absent - self.files.counts.keys()

@@ -40,6 +40,7 @@ from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.default_view import RepositoryConflict
+from clwl_spark.snapshots.group_changes import with_group_objects
 from clwl_spark.snapshots.input_files import Sources, find_definition_sources
 from clwl_spark.snapshots.inspection import Inspection, inspect_parsed
 from clwl_spark.snapshots.qmgr_update import Neighbours
@@ -54,17 +55,9 @@ from clwl_spark.snapshots.reading import (
     remaining_rejects,
     reported_counts,
 )
-from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.table_source import with_snapshot_id
 from clwl_spark.spark.filesystem.locations import source_name
-from clwl_spark.tables import (
-    ACTIONS,
-    INGEST_REJECTS,
-    INGESTED_FILES,
-    QUEUE_MANAGERS,
-    SNAPSHOTS,
-    VIEWS,
-)
+from clwl_spark.tables import ACTIONS, INGEST_REJECTS, INGESTED_FILES, SNAPSHOTS, VIEWS
 from clwl_spark.tables import columns as c
 from clwl_spark.version import __version__
 
@@ -438,11 +431,8 @@ def snapshot_tables(lake: Lake, snapshot_id: str, *, merging: bool = False) -> d
     A change can name a queue-sharing group's object on any member, so each member gets all of the
     group's objects. With `merging`, the rows are instead returned exactly as they are stored.
     """
-    tables = {table: lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]) for table in CONTENT}
-    if merging:
-        return tables
-    groups = SharingGroups(tables[QUEUE_MANAGERS.name], tables.__getitem__)
-    return {table: groups.applied(table, rows) for table, rows in tables.items()}
+    tables = lake.tables_of(snapshot_id, CONTENT)
+    return tables if merging else with_group_objects(tables)
 
 
 def with_empty_captures(content: SnapshotContent, sources: Sources) -> SnapshotContent:

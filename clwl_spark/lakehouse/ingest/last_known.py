@@ -64,10 +64,7 @@ def last_known_scripts(previous: Previous, qmgr: str, current: Tables, stem: str
 
     The names begin with `stem`. `current` has the tables of the new capture.
     """
-    rows = last_known_rows(previous, qmgr, current)
-    if not rows:
-        return {}
-    texts, _ = qmgr_file_contents(qmgr, rows)
+    texts, _ = qmgr_file_contents(qmgr, last_known_rows(previous, qmgr, current))
     # An ingest recognizes by this first line that the file is not a real reply.
     heading = f"{LAST_KNOWN} {json.dumps(previous.snapshot_id)}.\n"
     scripts = {}

@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.ingest.partial_exports import senders_in_outage
 from clwl_spark.lakehouse.ingest.revisions import Revisions
 from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, FactTimes
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
-from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct
+from clwl_spark.snapshots.losses import ReadTable, defined_qmgrs, distinct, distinct_in_statuses
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.tables import CAPTURES, STATUS_TABLES
 from clwl_spark.tables import columns as c
@@ -59,11 +59,10 @@ def with_last_outages(
 
 def senders_with_kept_status(read: ReadTable) -> set[str]:
     """Return the senders whose status in a snapshot comes from an earlier one."""
-    kept = (distinct(read(table), c.QMGR, source=LAST_KNOWN_STATUS) for table in STATUS_TABLES)
-    return set().union(*kept)
+    return distinct_in_statuses(read, c.QMGR, source=LAST_KNOWN_STATUS)
 
 
 def _polled_qmgrs(tables: Tables) -> set[str]:
     """Return the queue managers that show a status, or that they have none."""
     polled = distinct(tables[CAPTURES.name], c.QMGR, subject="CHSTATUS", whole=True)
-    return polled.union(*(distinct(tables[table], c.QMGR) for table in STATUS_TABLES))
+    return polled | distinct_in_statuses(tables.__getitem__, c.QMGR)

@@ -22,11 +22,11 @@ from clwl_spark.lakehouse.ingest.whole_capture import write_revision
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import read_log
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
-from clwl_spark.rows import without_keys
+from clwl_spark.rows import pick, without_keys
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import WRITABLE
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
-from clwl_spark.snapshots.losses import distinct
+from clwl_spark.snapshots.losses import distinct_in_statuses
 from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.tables import SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
@@ -39,13 +39,13 @@ def renew_kept_statuses(lake: Lake, policy: GapPolicy, after: str | None = None)
     """
     catalog = snapshot_catalog(lake)
     heads = [head for head in catalog.valid if head.changed_tables is None and not head.is_copy]
-    since = next((start_of(head) for head in catalog.ordered if head.snapshot_id == after), None)
+    since = start_of(catalog.head(after)) if after in catalog.names else None
     later = [head for head in heads if since is None or start_of(head) > since]
     if not later or policy.status_lists_only_trouble:
         return
-    with_outage: set[str] = set()
-    for table in STATUS_TABLES:
-        with_outage |= distinct(lake.in_memory(table, c.STATUS, DOWN), c.SNAPSHOT_ID)
+    with_outage = distinct_in_statuses(
+        lambda table: lake.in_memory(table, c.STATUS, DOWN), c.SNAPSHOT_ID
+    )
     earlier = heads[: -len(later)]
     follows_outage = bool(earlier) and earlier[-1].snapshot_id in with_outage
     # All are checked, so that a retry finishes what a killed job has begun.
@@ -62,13 +62,13 @@ def _revise(lake: Lake, head: SnapshotHead, policy: GapPolicy) -> bool:
     # Only a whole capture keeps statuses, and `table_states` replays the histories of tables.
     if head.base or not log or lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [name]).num_rows:
         return False
-    stored = {table: lake.in_memory(table, c.SNAPSHOT_ID, [name]) for table in WRITABLE}
+    stored = lake.tables_of(name, WRITABLE)
     times = FactTimes.read(lake, name)
     revisions = Revisions(lake, re.sub(r"\.r\d+$", "", name))
     start = start_of(head)
     capture = with_last_outages(revisions, _without_kept(stored, times), start, policy)
 
-    statuses = {table: capture.tables[table] for table in STATUS_TABLES}
+    statuses = pick(capture.tables, STATUS_TABLES)
     if capture.times == times and not inspect_tables(lake, name, statuses).changed_content:
         return False
     source = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.SOURCE]

@@ -14,7 +14,12 @@ from functools import cached_property
 
 from clwl_spark.lakehouse.ingest.gaps import Decisions, Previous
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, read_log
+from clwl_spark.lakehouse.stored_snapshots.capture_log import (
+    CaptureState,
+    QmgrCapture,
+    read_log,
+    retired_by_user,
+)
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.capture_files import CaptureFiles
@@ -107,9 +112,7 @@ class Revisions:
             accepted |= {
                 capture.qmgr: capture for capture in log if capture.state == CaptureState.ACCEPTED
             }
-        retired = frozenset(
-            qmgr for qmgr, capture in accepted.items() if capture.is_retired_by_user
-        )
+        retired = retired_by_user(accepted.values())
         return Decisions(frozenset(accepted) - retired, retired)
 
     def previous(self, start: datetime) -> Previous:
@@ -124,8 +127,8 @@ class Revisions:
             previous = Previous.of(self.lake, head)
             # An attempt that retired a queue manager lacks its definitions. Only an older snapshot
             # can supply them, if the user takes that decision back.
-            has_retired = any(capture.is_retired_by_user for capture in previous.log.values())
-            if start_of(head) < start or not (has_retired or self.flawed(head.snapshot_id)):
+            retired = retired_by_user(previous.log.values())
+            if start_of(head) < start or not (retired or self.flawed(head.snapshot_id)):
                 return previous
         return Previous()
 
@@ -153,7 +156,7 @@ class Revisions:
             # Files of its own time replace it if they fill a gap, change a dump or add a file, or
             # if its files were ambiguous. An edited script next to the same dumps is a later
             # change. Without a log there is nothing to compare.
-            scripts = {qmgr for qmgr, file in files.main.items() if file.dumped_at is None}
+            scripts = files.main.keys() - files.dump_times.keys()
             has_more_files = any(files.counts.get(qmgr, 0) > log[qmgr].files for qmgr in log)
             is_disputed = head.snapshot_id in disputed_snapshots(self.lake)
             has_reason = supplied_late or changed - scripts or has_more_files or is_disputed

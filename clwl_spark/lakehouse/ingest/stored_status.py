@@ -93,7 +93,7 @@ def find_lost_status(lake: Lake, head: SnapshotHead, sources: Sources) -> KeptSt
 
     The result is None if storing the capture again from these files would lose nothing.
     """
-    stored = {table: lake.in_memory(table, c.SNAPSHOT_ID, [head.snapshot_id]) for table in _TABLES}
+    stored = lake.tables_of(head.snapshot_id, _TABLES)
     lost = _displays(stored)
     # The files are parsed only if the snapshot has some output to lose.
     if lost:

@@ -35,11 +35,10 @@ from clwl_spark.lakehouse.ingest.table_states import (
     TableCapture,
 )
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
+from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, log_rows
 from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, FactTimes
-from clwl_spark.lakehouse.stored_snapshots.write import commit_snapshots
+from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow, commit_snapshots
 from clwl_spark.logs import OnProgress
-from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
@@ -49,13 +48,7 @@ from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table
 from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
-from clwl_spark.tables import (
-    CAPTURE_LOG,
-    CAPTURE_TIMES,
-    SNAPSHOTS,
-    STATUS_TABLES,
-    TABLE_CAPTURES,
-)
+from clwl_spark.tables import CAPTURE_LOG, CAPTURE_TIMES, SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
 
@@ -185,15 +178,15 @@ class StoredTables:
 
     def __init__(self, lake: Lake) -> None:
         self._lake = lake
-        heads = snapshot_catalog(lake, or_empty=True).ordered
-        self._names = {head.snapshot_id for head in heads}
+        catalog = snapshot_catalog(lake, or_empty=True)
+        self._names = catalog.names
         records = lake.in_memory(TABLE_CAPTURES.name).to_pylist()
         self._rows_by_snapshot = group_by(records, itemgetter(c.SNAPSHOT_ID))
 
         # A correction comes after the snapshot that it replaces, and counts even in quarantine.
         latest = {
             start_of(head): head.snapshot_id
-            for head in heads
+            for head in catalog.ordered
             if head.snapshot_id in self._rows_by_snapshot and not head.being_written
         }
         incomplete: dict[str, dict[str, QmgrCapture]] = defaultdict(dict)
@@ -326,31 +319,22 @@ class StoredTables:
         """
         snapshots, contents = zip(*batch, strict=True)
         names = frozenset(snapshot.snapshot_id for snapshot in snapshots)
+        times = []
+        log = []
+        heads = []
+        for snapshot in snapshots:
+            if snapshot.times.zones is not None or snapshot.times.statuses:
+                times.append(snapshot.times.as_row(snapshot.snapshot_id))
+            log += log_rows(snapshot.snapshot_id, snapshot.log)
+            heads.append(asdict(SnapshotRow(snapshot.snapshot_id, snapshot.start, source)))
+
         self._record(snapshots)
-        times = [
-            snapshot.times.as_row(snapshot.snapshot_id)
-            for snapshot in snapshots
-            if snapshot.times.zones is not None or snapshot.times.statuses
-        ]
         if times:
             rows = self._lake.arrow_rows(CAPTURE_TIMES.name, times)
             self._lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, names)
         # Only a snapshot with a log counts as a capture, which can serve the puts before it (S9).
-        log = [
-            asdict(capture) | {c.SNAPSHOT_ID: snapshot.snapshot_id}
-            for snapshot in snapshots
-            for capture in snapshot.log
-        ]
         self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
-        heads = [
-            {
-                c.SNAPSHOT_ID: snapshot.snapshot_id,
-                c.VALID_FROM: snapshot.start,
-                c.STATUS: SnapshotStatus.VALID.value,
-                c.SOURCE: source,
-            }
-            for snapshot in snapshots
-        ]
+
         inspection = self._as_inspection(contents, names)
         head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
         commit_snapshots(self._lake, inspection, head_frame)

@@ -30,7 +30,9 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import (
     CaptureState,
     QmgrCapture,
+    gap_states,
     read_log,
+    retired_by_user,
     write_log,
 )
 from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, files_time, usable_start
@@ -43,15 +45,15 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.captures import DUMP, SCRIPT
 from clwl_spark.mq.read.records import DISPUTES, Reject
-from clwl_spark.mq.read.texts import FileReading, parse_file
-from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
+from clwl_spark.mq.read.texts import FileReading, all_states, parse_file
+from clwl_spark.mq.text.lists import among
 from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.input_files import Sources, read_with_notes
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.losses import distinct
-from clwl_spark.snapshots.qmgr_rows import row_key
+from clwl_spark.snapshots.qmgr_rows import is_defined_on, row_key
 from clwl_spark.snapshots.reading import (
     SnapshotContent,
     Tables,
@@ -60,7 +62,7 @@ from clwl_spark.snapshots.reading import (
     reject_rows,
 )
 from clwl_spark.spark.frames import distinct_rows
-from clwl_spark.tables import CAPTURES, DEFINITIONS, INGEST_REJECTS, MESSAGES, SNAPSHOTS
+from clwl_spark.tables import CAPTURES, INGEST_REJECTS, MESSAGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.time_options import TimeSpan
 
@@ -199,7 +201,7 @@ def _qmgrs_with_rejects(readings: Sequence[FileReading], rejects: Sequence[Rejec
         for reject in rejects
         if STATEMENT.search(reject.text) and reject.text not in DISPUTES
     }
-    states = [state for reading in readings for state in reading.states if state.qmgr]
+    states = [state for state in all_states(readings) if state.qmgr]
     qmgrs = {state.qmgr for state in states if not statements.isdisjoint(state.rejects)}
     unattributed = statements.difference(*(state.rejects for state in states))
     files = {reject.file for reject in unattributed}
@@ -273,16 +275,13 @@ def drop_last_known(lake: Lake, name: str, qmgrs: Collection[str]) -> None:
 
     A merge deletes nothing, so it would keep the objects that they no longer have.
     """
-    gaps = [gap.qmgr for gap in read_log(lake, name).values() if gap.is_gap and gap.qmgr in qmgrs]
+    gaps = among(gap_states(read_log(lake, name).values()), qmgrs)
     if not gaps:
         return
     tables = ingest.snapshot_tables(lake, name, merging=True)
+    for table in DEFINING_TABLES:
+        tables[table] = tables[table].filter(~is_defined_on(table, gaps))
     is_of_gap = pc.field(c.QMGR).isin(gaps)
-    for table in {*DEFINING_TABLES, DEFINITIONS.name}:
-        is_last_known = is_of_gap
-        if c.OBSERVER in tables[table].column_names:
-            is_last_known &= pc.field(c.OBSERVER) == DEFAULT_OBSERVER
-        tables[table] = tables[table].filter(~is_last_known)
     is_about_dump = pc.field(c.SUBJECT).isin([DUMP, SCRIPT])
     tables[CAPTURES.name] = tables[CAPTURES.name].filter(~(is_of_gap & is_about_dump))
     head = lake.read(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])
@@ -438,7 +437,7 @@ def _require_some_capture(
 
     Such a capture has no dump that could give it a time. `collect` fails in the same case.
     """
-    gaps = [capture.qmgr for capture in captures if capture.is_gap]
+    gaps = list(gap_states(captures))
     usable = search.defined - {capture.qmgr for capture in captures if capture.is_unknown}
     # If neither this capture nor the previous one defines anything, `require_usable` decides.
     has_only_failures = gaps and not usable and (search.defined or search.previous.defined)
@@ -467,7 +466,7 @@ def _with_last_known(
         has_faulty_file = capture.state not in (CaptureState.MISSING, CaptureState.ACCEPTED)
         if has_faulty_file and (capture.kept_from or capture.is_unknown):
             untrusted.add((capture.file, capture.qmgr))
-    retired = {capture.qmgr for capture in captures if capture.is_retired_by_user}
+    retired = retired_by_user(captures)
 
     for reading in readings:
         # A file has a state for each of its queue managers. One without definitions is always
@@ -550,11 +549,8 @@ def _has_same_doubts(
     """
     if _kept_senders(lake, snapshot_id) != senders_with_kept_status(tables.__getitem__):
         return False
-    logged, new = (
-        {capture.qmgr: capture.state for capture in log if capture.is_gap}
-        for log in (read_log(lake, snapshot_id).values(), captures)
-    )
+    has_same_gaps = gap_states(read_log(lake, snapshot_id).values()) == gap_states(captures)
     # Tables, unlike files, have no rejects.
     rejects = tables.get(INGEST_REJECTS.name, as_table(INGEST_REJECTS.name, ()))
     is_disputed = not distinct(rejects, "text").isdisjoint(DISPUTES)
-    return logged == new and is_disputed == (snapshot_id in disputed_snapshots(lake))
+    return has_same_gaps and is_disputed == (snapshot_id in disputed_snapshots(lake))

@@ -136,6 +136,15 @@ class QmgrCapture:
         }
 
 
+def gap_states(captures: Iterable[QmgrCapture]) -> dict[str, CaptureState]:
+    """Return the state of each queue manager that is a gap."""
+    return {capture.qmgr: capture.state for capture in captures if capture.is_gap}
+
+
+def retired_by_user(captures: Iterable[QmgrCapture]) -> frozenset[str]:
+    return frozenset(capture.qmgr for capture in captures if capture.is_retired_by_user)
+
+
 def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
     """Return a snapshot's captures by queue manager. A plain ingest records none."""
     rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
@@ -157,5 +166,9 @@ def write_log(lake: Lake, snapshot_id: str, captures: Iterable[QmgrCapture]) -> 
 
     Otherwise a kill in between would leave a snapshot without the record that a dump was missing.
     """
-    rows = [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]
-    lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, rows), c.SNAPSHOT_ID, [snapshot_id])
+    rows = as_table(CAPTURE_LOG.name, log_rows(snapshot_id, captures))
+    lake.replace(CAPTURE_LOG.name, rows, c.SNAPSHOT_ID, [snapshot_id])
+
+
+def log_rows(snapshot_id: str, captures: Iterable[QmgrCapture]) -> list[Row]:
+    return [asdict(capture) | {c.SNAPSHOT_ID: snapshot_id} for capture in captures]

@@ -6,17 +6,11 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.stored_snapshots.clocks import (
-    OTHER_QMGRS,
-    Zones,
-    find_clocks,
-    search_files,
-    zones_of,
-)
+from clwl_spark.lakehouse.stored_snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.snapshots.capture_files import parse_stamp
-from clwl_spark.snapshots.input_files import Sources
+from clwl_spark.snapshots.input_files import Sources, search_files
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables.timestamps import format_timestamp
 

@@ -7,19 +7,17 @@ zone is the one that the user has set.
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from pathlib import PurePath
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.dumps import Dump, find_dumps
-from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.mq.traffic.records import HEADING
-from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.input_files import Sources, search_files
 
 Zones = tuple[tzinfo, ...]
 """The zones that a local time can be in, the likeliest first. It is known if there is only one."""
@@ -69,16 +67,6 @@ def parse_zone(name: str) -> tzinfo:
     if name.startswith(("UTC+", "UTC-")):
         return datetime.strptime(name, "UTC%z").tzinfo or UTC
     return UTC if name == "UTC" else ZoneInfo(name)
-
-
-def search_files(sources: Sources, search: Callable[[str, str], None]) -> None:
-    """Call a function with the text and the name of each file, in place of its parser."""
-
-    def parse(text: str, name: str, _observer: str | None) -> FileReading:
-        search(text, name)
-        return FileReading(name, (), ())
-
-    parse_each_file(replace(sources, parse=parse), ignore_progress)
 
 
 def find_clocks(sources: Sources, stated: tzinfo | None) -> Clocks:
@@ -138,11 +126,12 @@ class _ClockEvidence:
     def _add_stamps(self, text: str, name: str, dumps: Collection[Dump]) -> None:
         """Note a file's stamps for the queue managers of its runmqsc sessions and dumps."""
         # Only the times that name their offset from UTC count.
-        times = []
+        stamps = []
         for stamp in HEADING.findall(text):
             with suppress(ValueError):
-                times.append(datetime.fromisoformat(stamp))
-        stamps = [time for time in times if time.tzinfo]
+                time = datetime.fromisoformat(stamp)
+                if time.tzinfo:
+                    stamps.append(time)
         if not stamps:
             return
         named_qmgrs = set(_SESSION.findall(text)).union(*(dump.qmgrs for dump in dumps))

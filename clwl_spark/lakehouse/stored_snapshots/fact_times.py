@@ -15,22 +15,16 @@ from typing import Final, NamedTuple, Self
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.clocks import (
-    Clocks,
-    Zones,
-    find_clocks,
-    parse_zone,
-    search_files,
-)
+from clwl_spark.lakehouse.stored_snapshots.clocks import Clocks, Zones, find_clocks, parse_zone
 from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
 from clwl_spark.mq.traffic.records import HEADING
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import pick, without_empty
 from clwl_spark.snapshots.archive.path_times import path_time
 from clwl_spark.snapshots.capture_files import parse_stamp
-from clwl_spark.snapshots.input_files import Sources
+from clwl_spark.snapshots.input_files import Sources, search_files
 from clwl_spark.snapshots.reading import Tables
 from clwl_spark.tables import (
     CAPTURE_TIMES,
@@ -265,10 +259,8 @@ def _status_sources(tables: Tables) -> Iterator[_StatusSource]:
     """
     # A row of `captures` with WHOLE set records a DISPLAY that listed all channels.
     is_complete = (pc.field(c.SUBJECT) == "CHSTATUS") & pc.field(c.WHOLE)
-    for rows in (
-        tables[CAPTURES.name].filter(is_complete),
-        *map(tables.__getitem__, STATUS_TABLES),
-    ):
+    complete = tables[CAPTURES.name].filter(is_complete)
+    for rows in (complete, *pick(tables, STATUS_TABLES).values()):
         for row in rows.to_pylist():
             yield _StatusSource(
                 row[c.QMGR], row.get(c.CHANNEL, OTHER_CHANNELS), row[c.SOURCE] or ""

@@ -25,7 +25,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.losses import distinct
-from clwl_spark.snapshots.table_source import TableSource, column_tuples
+from clwl_spark.snapshots.table_source import TableSource, by_snapshot_id, column_tuples
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.gates import SNAPSHOT_LOADED_AT
@@ -70,7 +70,7 @@ class SnapshotEntry:
 def list_snapshots(lake: Lake) -> list[SnapshotEntry]:
     """Return all snapshots, in the order in which they come into force."""
     counts = _count_rows(lake)
-    heads = {head[c.SNAPSHOT_ID]: head for head in lake.in_memory(SNAPSHOTS.name).to_pylist()}
+    heads = by_snapshot_id(lake.in_memory(SNAPSHOTS.name))
     entries = []
     for listed in snapshot_catalog(lake, or_empty=True).ordered:
         head = heads.get(listed.snapshot_id)

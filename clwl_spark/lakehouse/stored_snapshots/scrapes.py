@@ -16,6 +16,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.rows import Row
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
@@ -110,14 +111,10 @@ class ScrapedOutages:
         self._since = _micros(self._down)
         self._until = np.full(len(self._since), LAST)
         numbered = self._down.append_column("row", pa.array(np.arange(len(self._since))))
-        for channel in (
-            numbered.group_by([c.QMGR, c.CHANNEL]).aggregate([("row", "list")]).to_pylist()
-        ):
-            is_own = (pc.field(c.QMGR) == channel[c.QMGR]) & (
-                pc.field(c.CHANNEL) == channel[c.CHANNEL]
-            )
+        channels = numbered.group_by([c.QMGR, c.CHANNEL]).aggregate([("row", "list")])
+        for qmgr, channel, rows in column_tuples(channels, c.QMGR, c.CHANNEL, "row_list"):
+            is_own = (pc.field(c.QMGR) == qmgr) & (pc.field(c.CHANNEL) == channel)
             times = np.append(np.sort(_micros(statuses.filter(is_own))), LAST)
-            rows = channel["row_list"]
             self._until[rows] = times[np.searchsorted(times, self._since[rows], side="right")]
 
     def before(self, time: int) -> list[Row]:

@@ -11,7 +11,7 @@ Source: CONTRACT, "Topology"; "What MQ's texts become", 9.
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -34,7 +34,7 @@ from clwl_spark.snapshots.inspection import (
     inspect_snapshots,
     rows_to_change,
 )
-from clwl_spark.snapshots.table_source import select_rows
+from clwl_spark.snapshots.table_source import by_snapshot_id, collect_column, select_rows
 from clwl_spark.spark.conf import ONE_TASK_ROWS, in_one_task
 from clwl_spark.spark.frames import collect_rows, rows_at_hand
 from clwl_spark.spark.materialize import frame_at_hand
@@ -82,8 +82,8 @@ def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -
     is_small = sum(inspection.rows.values()) <= ONE_TASK_ROWS
     with in_one_task(lake.spark, when=is_small):
         lake.look_again()  # A run may have begun to use a snapshot while its files were read.
-        heads = _by_snapshot_id(collect_rows(snapshots).select(SNAPSHOTS.names))
-        stored_heads = _by_snapshot_id(lake.in_memory(SNAPSHOTS.name))
+        heads = by_snapshot_id(collect_rows(snapshots).select(SNAPSHOTS.names))
+        stored_heads = by_snapshot_id(lake.in_memory(SNAPSHOTS.name))
         # A head with the source DROPPED is left from an interrupted drop, so its name is free.
         existing = {name for name, head in stored_heads.items() if head[c.SOURCE] != DROPPED}
         new = heads.keys() - existing
@@ -110,10 +110,6 @@ def commit_snapshots(lake: Lake, inspection: Inspection, snapshots: DataFrame) -
         _record_replacements(lake, new_starts, stored_heads)
         _write_heads(lake, heads, new | edited | withdrawn)
     return dict(inspection.rows)
-
-
-def _by_snapshot_id(heads: pa.Table) -> _Heads:
-    return {head[c.SNAPSHOT_ID]: head for head in heads.to_pylist()}
 
 
 def _require_unused(lake: Lake, snapshot_ids: frozenset[str]) -> None:
@@ -184,7 +180,7 @@ def withdraw(lake: Lake, snapshot_ids: frozenset[str], source: str | None = None
     if not snapshot_ids:
         return frozenset()
     existing = _of_snapshots(lake.read(SNAPSHOTS.name), snapshot_ids)
-    ids = frozenset(_collect_snapshot_ids(existing))
+    ids = frozenset(collect_column(existing, c.SNAPSHOT_ID))
     quarantined = existing.withColumns(
         {
             c.STATUS: F.lit(SnapshotStatus.QUARANTINED.value),
@@ -284,16 +280,12 @@ def write_topology(lake: Lake, tables: Mapping[str, DataFrame]) -> dict[str, int
             "one row for each snapshot"
         )
     snapshots = tables[SNAPSHOTS.name]
-    ids = _collect_snapshot_ids(conform_to_table(snapshots, SNAPSHOTS))
+    ids = collect_column(conform_to_table(snapshots, SNAPSHOTS), c.SNAPSHOT_ID)
     content = without_keys(tables, [SNAPSHOTS.name])
     inspection = inspect_snapshots(lake, ids, content)
     # This validates the heads, and gives them the table's columns and types.
     heads = inspect_all(lake, ids, {SNAPSHOTS.name: snapshots}).frames[SNAPSHOTS.name]
     return commit_snapshots(lake, inspection, heads)
-
-
-def _collect_snapshot_ids(rows: DataFrame) -> list[str]:
-    return [row[c.SNAPSHOT_ID] for row in rows.select(c.SNAPSHOT_ID).collect()]
 
 
 @dataclass(frozen=True, slots=True)
@@ -316,13 +308,9 @@ class SnapshotRow:
 
 def snapshot_frame(lake: Lake, snapshot: SnapshotRow) -> DataFrame:
     start = snapshot.valid_from
-    head = {
-        c.SNAPSHOT_ID: snapshot.snapshot_id,
+    head = asdict(snapshot) | {
         c.VALID_FROM: start.replace(tzinfo=start.tzinfo or UTC),
         c.STATUS: str(snapshot.status),
-        c.SOURCE: snapshot.source,
-        c.BASE: snapshot.base,
-        c.BASE_LOADED_AT: snapshot.base_loaded_at,
     }
     return frame_at_hand(lake.spark, _as_head_table(lake, [head]))
 
@@ -381,9 +369,14 @@ def write_timeline(lake: Lake, base: str, patches: Sequence[TimelinePatch]) -> N
     changes = [row for patch in patches for row in change_rows(patch)]
     lake.append(SNAPSHOT_CHANGES.name, lake.arrow_rows(SNAPSHOT_CHANGES.name, changes))
 
-    stored = [name for name, patch in lake.patches().items() if patch.root == base]
+    stored = stored_patches(lake, base)
     heads = _heads_of_patches(patches, base=_read_head(lake, [base, *stored][-1]))
     lake.append(SNAPSHOTS.name, _as_head_table(lake, heads))
+
+
+def stored_patches(lake: Lake, base: str) -> list[str]:
+    """Return the names of the patches in a snapshot's timeline, in order."""
+    return [name for name, patch in lake.patches().items() if patch.root == base]
 
 
 def change_rows(patch: TimelinePatch) -> Iterable[tuple[Any, ...]]:
@@ -425,7 +418,7 @@ def _read_head(lake: Lake, snapshot_id: str) -> Row:
 
 def require_unused_names(lake: Lake, patches: Iterable[TimelinePatch]) -> None:
     """Raise if the lake already has a snapshot with the name of one that is to be appended."""
-    existing = {head.snapshot_id for head in snapshot_catalog(lake).ordered}
+    existing = set(snapshot_catalog(lake).names)
     for patch in patches:
         if patch.snapshot_id in existing:
             raise LakeStateError(
