@@ -106,6 +106,16 @@ def test_another_thread_sees_no_change_while_a_lake_works(
     spark.catalog.dropTempView("clwl_arrivals")
 
 
+def test_a_copy_keeps_generated_methods_compilable_unless_the_user_has_set_a_limit(spark):
+    name = "spark.sql.codegen.hugeMethodLimit"
+    own = spark.newSession()
+    with session_copy(own) as copy:
+        assert (copy.conf.get(name), own.conf.get(name)) == ("8000", "65535")
+    own.conf.set(name, "20000")
+    with session_copy(own) as copy:
+        assert copy.conf.get(name) == "20000"
+
+
 def test_a_copy_has_the_sessions_views_functions_settings_and_current_catalog(spark):
     own = spark.newSession()
     own.range(2).createTempView("numbers")

@@ -1,5 +1,6 @@
 """A lake as it is read: some rows, some columns, an earlier version, tables that others made."""
 
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pyarrow as pa
@@ -10,7 +11,9 @@ from deltalake import ColumnProperties, DeltaTable, WriterProperties, write_delt
 from clwl_spark.errors import EngineError, MissingColumnsError, MissingLakeError
 from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.protocol import NO_TRANSACTION, Transaction
-from clwl_spark.tables import BALANCE_HISTORY
+from clwl_spark.spark.frames import frame_from_rows
+from clwl_spark.tables import BALANCE_HISTORY, MESSAGES
+from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.full
 
@@ -18,6 +21,7 @@ HISTORY = "balance_history"
 COLUMNS = ["qmgr", "dest_qmgr", "channel", "dest_seq_number", "dest_seq_factor"]
 FIRST = [("QM1", "A", "TO.A", 1, 20), ("qm1", "A", "TO.A", 7, None)]
 SECOND = [("Q'Ü", "B", "TO.B", 7, 40), ("", "B", "TO.B", None, 0)]
+PUT_KEY = "qmgr string, put_seq bigint, put_time timestamp"
 MANY = 30_000
 """More rows than a frame's plan holds."""
 
@@ -115,6 +119,25 @@ def test_a_version_that_never_was_is_not_taken_for_the_newest(reader):
 )
 def test_the_rows_of_one_transaction_can_be_left_out(reader, without, wanted):
     assert tuples(reader.dataset(HISTORY, version=2, without=without).to_table()) == sorted(wanted)
+
+
+@pytest.mark.parametrize("leaves_out", [False, True])
+def test_a_period_of_another_programs_messages_is_normalized(spark, tmp_path, leaves_out):
+    noon = datetime(2026, 9, 14, 12, tzinfo=UTC)
+    names = ["queue:///ORDERS?priority=4", " ORDERS ", "ORDERS"]
+    puts = [
+        {"qmgr": "QM1  ", "put_seq": seq, "object_name": name, "put_time": noon.replace(hour=hour)}
+        for seq, (name, hour) in enumerate(zip(names, (12, 13, 11), strict=True))
+    ]
+    write_deltalake(
+        tmp_path / "messages", pa.Table.from_pylist(puts, MESSAGES.arrow(MESSAGES.names))
+    )
+    keys = frame_from_rows(spark, [("QM1", 1, noon.replace(hour=13))], PUT_KEY)
+    lake = DeltaTables(
+        spark, str(tmp_path), span=TimeSpan(noon), left_out=keys if leaves_out else None
+    )
+    rows = lake.read("messages").select("qmgr", "put_seq", "object_name").collect()
+    assert sorted(rows) == [("QM1", seq, "ORDERS") for seq in ([0] if leaves_out else [0, 1])]
 
 
 def test_a_table_has_every_transaction_up_to_the_newest_of_its_application(reader):
