@@ -142,27 +142,22 @@ def _changed_rows(
     source: TableSource, table: str, heads: Sequence[SnapshotHead]
 ) -> Iterator[tuple[int, list[RowPair]]]:
     """Yield each position at which a table may have changed, with the rows that differ."""
-    # A snapshot that events have derived from the one before it lists its changed tables.
-    positions = [
+    # The other snapshots have the rows of the one before, and rebuilding them would take a query.
+    positions = [0] + [
         position
         for position, (before, head) in enumerate(pairwise(heads), 1)
-        if head.changed_tables is None
-        or head.base != before.snapshot_id
-        or table in head.changed_tables.split(",")
+        if head.may_change(table) or head.base != before.snapshot_id
     ]
-    for start in range(0, len(positions), _SNAPSHOTS_AT_ONCE):
-        batch = positions[start : start + _SNAPSHOTS_AT_ONCE]
-        names = sorted({head.snapshot_id for last in batch for head in heads[last - 1 : last + 1]})
+    for start in range(0, len(positions) - 1, _SNAPSHOTS_AT_ONCE):
+        batch = positions[start : start + _SNAPSHOTS_AT_ONCE + 1]
+        names = [heads[position].snapshot_id for position in batch]
         rows = source.in_memory(table, c.SNAPSHOT_ID, names)
         if table == CHANNEL_STATUS.name:
             rows = rows.filter(pc.field(c.CHLTYPE) == ChannelType.CLUSSDR.value)
         else:
             rows = SharingGroups.of(source, names).applied(table, rows)
-        for position in batch:
-            old, new = (
-                rows.filter(pc.equal(rows[c.SNAPSHOT_ID], head.snapshot_id))
-                for head in heads[position - 1 : position + 1]
-            )
+        by_snapshot = (rows.filter(pc.equal(rows[c.SNAPSHOT_ID], name)) for name in names)
+        for position, (old, new) in zip(batch[1:], pairwise(by_snapshot), strict=True):
             # The snapshots of an hourly status mostly have the very same rows.
             if not old.drop_columns(c.SNAPSHOT_ID).equals(new.drop_columns(c.SNAPSHOT_ID)):
                 yield position, effective_values(table).pairs(old, new)

@@ -24,6 +24,7 @@ from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Mark
 from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUE_MANAGERS, SIGHTINGS
@@ -52,8 +53,15 @@ def dead_letter_queues(lake: Lake) -> list[str]:
 
     One text has both names, so that a query can match a record's queue with a single `isin`.
     """
+    table = QUEUE_MANAGERS.name
+    heads = {head.snapshot_id: head for head in snapshot_catalog(lake, or_empty=True).ordered}
+    # Rebuilding the other snapshots from their bases would take a query.
+    snapshot_ids = [
+        name for name, head in heads.items() if head.may_change(table) or head.base not in heads
+    ]
     names = [c.QMGR, c.DEADQ]
-    pairs = lake.in_memory(QUEUE_MANAGERS.name, names=names).group_by(names).aggregate([])
+    rows = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids, names=names)
+    pairs = rows.group_by(names).aggregate([])
     return [f"{pair[c.QMGR]} {pair[c.DEADQ]}" for pair in pairs.to_pylist() if pair[c.DEADQ]]
 
 
