@@ -10,11 +10,10 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.mq.algorithm.rules import BY_NUMBER
 from clwl_spark.routing.links.ahead import list_possible_requests
-from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_maker import index_requests
 from clwl_spark.routing.replan import plan_again, plan_rows, with_members
 from clwl_spark.routing.router import Router
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c

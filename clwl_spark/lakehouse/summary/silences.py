@@ -117,7 +117,7 @@ def met_silences(inquiry: Inquiry) -> list[Doubt]:
     doubts = _doubts(inquiry, silences, counts.current)
     # Messages whose end MQ has recorded are not in doubt. Leaving them out needs a row for each
     # message, so that is done only if the counts have given some doubts.
-    undecided = undecided_hops(counts, after_waits=True) if doubts else counts.current
+    undecided = undecided_hops(counts) if doubts else counts.current
     # `undecided_hops` returns the same frame if MQ has recorded none of these messages.
     return doubts if undecided is counts.current else _doubts(inquiry, silences, undecided)
 

@@ -54,7 +54,7 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
 
     # A row stands for WEIGHT messages, which were put from `put_time` to LAST_PUT. DELAYED_UNTIL is
     # when the hop took place if they have waited.
-    hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
+    hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
     sent = hops.where(F.col(HAPPENS) & (F.col(c.CHANNEL) != ""))
     first_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
     last_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))

@@ -155,11 +155,8 @@ def _met_gaps(
     gaps = without_explained_runs(inquiry.whole_lake, gaps)
     if not gaps.num_rows:
         return
-    if read_hops:
-        hops = read_hops()
-    else:
-        # A message is not in doubt if MQ has recorded its end.
-        hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET), after_waits=True)
+    # A message is not in doubt if MQ has recorded its end.
+    hops = read_hops() if read_hops else undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
     totals = _sum_by_gap(hops, frame_from_arrow(inquiry.lake.spark, gaps))
     for _snapshot_id, gap_kind, qmgr, subject, gap_start, first, last, count in totals.collect():
         time = format_micros(gap_start, "seconds")

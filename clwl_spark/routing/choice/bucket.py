@@ -29,7 +29,7 @@ from clwl_spark.routing.choice.recent_puts import RecentFilter, RecentPuts
 from clwl_spark.routing.choice.recorded import RecordReader
 from clwl_spark.routing.choice.sender import Sender
 from clwl_spark.routing.planning.facts import AVAILABLE, PLANS, parse_facts
-from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_names, snapshot_schedule
+from clwl_spark.routing.plans.bucket_plans import read_facts, snapshot_schedule
 from clwl_spark.routing.results.answers import Answers
 from clwl_spark.routing.results.output import (
     CHANNELS,
@@ -60,7 +60,7 @@ from clwl_spark.routing.transport.blocks import (
     to_ipc,
 )
 from clwl_spark.routing.transport.window import Payloads, Slice, Spool, Window, sort_window
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.tables import SAVED_STATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, FIRST

@@ -43,7 +43,6 @@ from clwl_spark.routing.plans.bucket_plans import (
     ROUTE_SCHEMA,
     BucketPlans,
     read_facts,
-    snapshot_names,
 )
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
@@ -51,7 +50,7 @@ from clwl_spark.routing.results.answers import AnswerCodes, decode_dictionaries
 from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.routing.transport.blocks import BIND_CODES
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.tables import ROUTE_CANDIDATES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import HOP

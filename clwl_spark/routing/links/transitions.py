@@ -36,7 +36,6 @@ from clwl_spark.routing.links.legs import SETTLED
 from clwl_spark.routing.links.starts import OPTIONS, POSITION, StartMap, valid_from_times
 from clwl_spark.routing.planning.name_classes import NameClasses
 from clwl_spark.routing.planning.plan_ids import spark_hash
-from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.classes import LONGEST, SHORTEST, DistinctPuts, requests_in
 from clwl_spark.routing.plans.plan_cache import InMemoryPlans, UnstoredPlans
 from clwl_spark.routing.plans.plan_maker import index_requests
@@ -45,7 +44,7 @@ from clwl_spark.routing.state import parse_state
 from clwl_spark.routing.stored_bindings import BINDINGS, ROUTE, Route, StoredBindings
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import ENDING_ID, ENDS

@@ -6,7 +6,7 @@ of routes. Plans are ordered by sender, choices by plan, and routes by choice an
 Source: SEMANTICS S1, 4 (R1, R2, R5), 5, 7, P16.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
@@ -42,7 +42,7 @@ from clwl_spark.routing.planning.facts import (
 from clwl_spark.routing.planning.names import NAME
 from clwl_spark.routing.stored_bindings import Route
 from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 
@@ -115,10 +115,6 @@ class SnapshotSchedule:
         indexes, codes = np.unique(self.indexes_at(put_time), return_inverse=True)
         names = self.names.take(pa.array(indexes))
         return pa.DictionaryArray.from_arrays(pa.array(codes.astype(np.int32)), names)
-
-
-def snapshot_names(refs: Iterable[SnapshotRef]) -> list[str]:
-    return [ref.snapshot_id for ref in refs]
 
 
 def snapshot_schedule(refs: Sequence[SnapshotRef]) -> SnapshotSchedule | None:

@@ -28,11 +28,10 @@ from clwl_spark.routing.planning.facts import (
 )
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_maker import PlanMaker, SnapshotVersions, with_values
 from clwl_spark.routing.plans.plan_timelines import PlanChange, PlanTimelines, candidate_channels
 from clwl_spark.routing.state import encode_availability
-from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.snapshots.history_resets import available_channels, consecutive_pairs, read_resets
 from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource, column_tuples

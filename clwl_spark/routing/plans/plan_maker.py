@@ -31,7 +31,6 @@ from clwl_spark.routing.planning.plans import (
     copy_for_variants,
     patch_candidates,
 )
-from clwl_spark.routing.plans.bucket_plans import snapshot_names
 from clwl_spark.routing.plans.plan_timelines import (
     PlanChange,
     PlanTimelines,
@@ -39,7 +38,7 @@ from clwl_spark.routing.plans.plan_timelines import (
     candidate_channels,
 )
 from clwl_spark.rows import pick, without_keys
-from clwl_spark.snapshots.catalog import SnapshotRef, timeline_starts
+from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names, timeline_starts
 from clwl_spark.snapshots.history_resets import (
     SnapshotDifferences,
     consecutive_pairs,

@@ -126,18 +126,14 @@ def count_evidence(results: DataFrame, zone: tzinfo) -> DataFrame:
     return rows.agg(F.min(FIRST_PUT).alias(FIRST_PUT), *totals).select(*RECORDED_COUNTS.names)
 
 
-def undecided_hops(counts: Counts, *, after_waits: bool = False) -> DataFrame:
-    """Return the weighted hops of the messages whose end no record shows.
-
-    They are the hops as routed at the put. With `after_waits`, they are the current ones.
-    """
+def undecided_hops(counts: Counts) -> DataFrame:
+    """Return the current weighted hops of the messages whose end no record shows."""
     # Without any results, no message has to be left out, so the stored counts can be used.
     if not _count_results(counts):
-        return counts.current if after_waits else counts.hops
+        return counts.current
     decided = counts.lake.read_or_empty(RECORDED_RESULTS.name).where(SHOWS_END)
     # The stored counts do not identify messages, so the rows per message are read.
-    detail = Counts.of_detail(counts.lake, counts.condition)
-    hops = (detail.current if after_waits else detail.hops).withColumn(PUT_KEY, put_key())
+    hops = Counts.of_detail(counts.lake, counts.condition).current.withColumn(PUT_KEY, put_key())
     return hops.join(decided.select(put_key().alias(PUT_KEY)), PUT_KEY, "left_anti")
 
 

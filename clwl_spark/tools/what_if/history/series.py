@@ -103,7 +103,7 @@ def read_stages(lake: TableSource, heads: Sequence[SnapshotHead]) -> list[Stage]
                 else:
                     tables[table] = lake.in_memory(table, c.SNAPSHOT_ID, [name])
         else:
-            tables = {table: lake.in_memory(table, c.SNAPSHOT_ID, [name]) for table in CONTENT}
+            tables = lake.tables_of(name, CONTENT)
         stages.append(Stage(head, tables))
     return stages
 
