@@ -344,7 +344,7 @@ def _report_writer(folder: Location) -> ReportWriter:
 
     report = job_tool("report")
     return ReportWriter(
-        write_page=lambda context, changes: report.write_report(context, folder, changes).file,
+        write_page=lambda context, *of_job: report.write_report(context, folder, *of_job).file,
         write_text=lambda paragraphs: report.write_text_report(folder, paragraphs),
     )
 

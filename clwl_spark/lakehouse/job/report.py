@@ -13,9 +13,10 @@ def write_daily_report(
     """Write the report on the context's puts, and return its file; None without a writer."""
     if not writer:
         return None
+    account = with_failed_steps(result).puts
     if result.puts.dispositions is None and not is_whole_lake:
         # There are no routed puts to show, but the last job's report must not remain.
-        account = with_failed_steps(result).puts
         doubts = [f"Doubt: {doubt.text}" for doubt in account.doubts[1:]]
         return writer.write_text([account.assessment.sentence, *doubts])
-    return writer.write_page(context, result.choice_changes)
+    failure = account.assessment if account.failed_gates or result.load_error else None
+    return writer.write_page(context, result.choice_changes, failure)

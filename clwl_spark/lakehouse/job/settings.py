@@ -10,7 +10,7 @@ from clwl_spark.lakehouse.job.load import Records
 from clwl_spark.lakehouse.job.topology_tables import TableOptions
 from clwl_spark.lakehouse.job.validate import GateRequest
 from clwl_spark.lakehouse.time_zone import CallZones
-from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -45,7 +45,7 @@ class Scope:
 class ReportWriter:
     """Writes report.html and returns its location: the whole page, or only some paragraphs."""
 
-    write_page: Callable[[Context, Sequence[ChoiceChange]], Location]
+    write_page: Callable[[Context, Sequence[ChoiceChange], Assessment | None], Location]
     write_text: Callable[[Sequence[str]], Location]
 
 

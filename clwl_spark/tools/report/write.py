@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from html import escape
 from pathlib import Path
 from typing import Final
@@ -16,6 +16,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.rows import Row, group_by, json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
@@ -78,6 +79,7 @@ def write_report(
     context: Context,
     folder: Location,
     moves: Sequence[ChoiceChange] | None = None,
+    job_failure: Assessment | None = None,
     *,
     sweeps: bool = False,
 ) -> ReportResult:
@@ -98,7 +100,7 @@ def write_report(
     findings = route_findings(data)
     history = read_history(context, data.endings, data.paths, owns_paths=True)
     first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
-    traffic = WholePaths.of(first_hops, history)
+    traffic = replace(WholePaths.of(first_hops, history), job_failure=job_failure)
     charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
     # The page runs the explorer's scripts. These are the answers to their requests, by path.
     documents: dict[str, Row] = {

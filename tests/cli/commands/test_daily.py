@@ -1,6 +1,7 @@
 """`clwl daily`: retries, quarantines, missing inputs and the user's gates."""
 
 import json
+import re
 import shutil
 import sys
 from contextlib import chdir
@@ -76,6 +77,16 @@ def write_gate(sql):
     rule = {"id": "ours", "title": "Ours.", "sql": sql}
     Path("gates.yml").write_text(json.dumps({"suite": "ours", "rules": [rule]}))
     return "--gates=gates.yml"
+
+
+@pytest.mark.core
+def test_the_report_of_a_job_is_not_ok_if_a_gate_has_failed(job):
+    write_day(2, "GOOD")
+    code, done = job(*BOTH, write_gate("SELECT 1 FROM traffic"), "--report=pages")
+    saved = re.search(r'id="saved">(.*?)</script>', Path(done["report"]).read_text())[1]
+    headline = json.loads(saved)["traffic"]["now"]
+    assert (code, headline["verdict"]) == (1, "unknown")
+    assert headline["verdict_text"] == done["verdict_text"]
 
 
 @pytest.mark.core
