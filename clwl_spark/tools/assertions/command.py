@@ -101,10 +101,14 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
     return AssertResult(snapshot_id, report)
 
 
-def show(_context: Context, _options: AssertOptions, result: AssertResult) -> TextParts:
+def show(context: Context, options: AssertOptions, result: AssertResult) -> TextParts:
+    from clwl_spark.tables import MESSAGES
     from clwl_spark.tools.assertions.screen import assertions_table, explain_failed_assertions
 
     yield assertions_table(result.report)
+    yield f"Checked on snapshot {result.snapshot_id}."
+    if options.table_access().scans_messages and context.source.exists(MESSAGES.name):
+        yield "All puts were routed as if it had always applied. `host_load` has the real load."
     yield from explain_failed_assertions(result.report)
 
 
