@@ -8,11 +8,7 @@ from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    MESSAGE_CHANNEL_STATUS,
-    MESSAGE_CHANNELS,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 
 _RECEIVING: Final = ("RCVR", "RQSTR")

@@ -9,27 +9,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from clwl_spark.mq.attributes import MESSAGE_CHANNEL_TYPES
-from clwl_spark.mq.read.assemble import (
-    build_context,
-    reconcile_files,
-)
-from clwl_spark.mq.read.records import (
-    Definition,
-    FileState,
-    SourcedRow,
-    by_name,
-    definitions_of,
-)
-from clwl_spark.mq.read.values import (
-    alteration_time,
-)
+from clwl_spark.mq.read.assemble import build_context, reconcile_files
+from clwl_spark.mq.read.records import Definition, FileState, SourcedRow, by_name, definitions_of
+from clwl_spark.mq.read.values import alteration_time
 from clwl_spark.mq.text.lists import among
 from clwl_spark.mq.vocabulary import QmType
 from clwl_spark.rows import Row, group_by
-from clwl_spark.snapshots.default_view import (
-    CLUSTER_OBJECT_TABLES,
-    full_repositories,
-)
+from clwl_spark.snapshots.default_view import CLUSTER_OBJECT_TABLES, full_repositories
 from clwl_spark.snapshots.qmgr_rows import (
     RowKey,
     Tables,

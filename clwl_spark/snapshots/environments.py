@@ -7,9 +7,7 @@ from pathlib import PurePath
 from typing import Final
 
 from clwl_spark.errors import IngestError
-from clwl_spark.mq.read.owners import (
-    file_objects,
-)
+from clwl_spark.mq.read.owners import file_objects
 from clwl_spark.mq.read.records import with_subtype
 from clwl_spark.mq.read.texts import FileReading
 from clwl_spark.rows import without_empty, without_keys

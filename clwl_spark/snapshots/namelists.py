@@ -4,17 +4,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from clwl_spark.mq.read.mqsc import Command, parsed_commands
-from clwl_spark.mq.read.records import (
-    Definition,
-    FileState,
-    Reject,
-    by_name,
-    definitions_of,
-)
-from clwl_spark.mq.read.values import (
-    INCOMPLETE,
-    PREFIX,
-)
+from clwl_spark.mq.read.records import Definition, FileState, Reject, by_name, definitions_of
+from clwl_spark.mq.read.values import INCOMPLETE, PREFIX
 from clwl_spark.mq.syntax import unquote_list
 from clwl_spark.rows import only_keys, without_keys
 

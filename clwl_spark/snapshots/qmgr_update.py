@@ -21,26 +21,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.mq.attributes import OBJECT_TABLES
-from clwl_spark.mq.read.assemble import (
-    assemble_rows,
-    cluster_topics,
-    fill_remote_qmgrs,
-)
+from clwl_spark.mq.read.assemble import assemble_rows, cluster_topics, fill_remote_qmgrs
 from clwl_spark.mq.read.base import restore_definitions
 from clwl_spark.mq.read.deployments import with_repository_names
 from clwl_spark.mq.read.merge import KEYS, merge_rows_by_key
 from clwl_spark.mq.read.mqsc import defined_name, parsed_commands
-from clwl_spark.mq.read.records import (
-    IN_PART,
-    FileState,
-    Reject,
-    SourcedRow,
-    with_subtype,
-)
-from clwl_spark.mq.read.values import (
-    DEFINITIONS_TABLE,
-    overlay_definition_rows,
-)
+from clwl_spark.mq.read.records import IN_PART, FileState, Reject, SourcedRow, with_subtype
+from clwl_spark.mq.read.values import DEFINITIONS_TABLE, overlay_definition_rows
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
 from clwl_spark.rows import Row, only_keys, without_nulls
 from clwl_spark.snapshots.cluster_moves import (

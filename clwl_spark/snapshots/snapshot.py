@@ -37,14 +37,7 @@ from clwl_spark.snapshots.views import (
 )
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.materialize import Materialize, keep_lazy
-from clwl_spark.tables import (
-    CLUSTER_CHANNELS,
-    QUEUE_MANAGERS,
-    QUEUES,
-    STATUS_TABLES,
-    TABLES,
-    Table,
-)
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES, STATUS_TABLES, TABLES, Table
 from clwl_spark.tables import columns as c
 
 AnyColumn = Any

@@ -19,11 +19,7 @@ from pyspark.errors import PySparkException
 
 from clwl_spark.errors import SetupError
 from clwl_spark.spark.conf import SMALL_WORK
-from clwl_spark.spark.embedded import (
-    embedded_session,
-    server_port,
-    why_no_embedded_engine,
-)
+from clwl_spark.spark.embedded import embedded_session, server_port, why_no_embedded_engine
 from clwl_spark.spark.java_errors import Py4JError
 from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
 from clwl_spark.spark.local import spark_session

@@ -9,13 +9,7 @@ import structlog
 from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame, Observation, SparkSession
 from pyspark.sql import functions as F
-from pyspark.sql.types import (
-    ArrayType,
-    BinaryType,
-    MapType,
-    StringType,
-    StructType,
-)
+from pyspark.sql.types import ArrayType, BinaryType, MapType, StringType, StructType
 
 from clwl_spark.errors import EngineError
 from clwl_spark.spark.conf import serverless_folder

@@ -32,13 +32,7 @@ from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.table_history import content_digest
-from clwl_spark.tables import (
-    CAPTURES,
-    CHANNEL_STATUS,
-    CLUSTER_CHANNELS,
-    QUEUE_MANAGERS,
-    QUEUES,
-)
+from clwl_spark.tables import CAPTURES, CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
 
 DEFINITION_TABLES: Final = tuple(other_than(CONTENT, *MOMENTARY_TABLES, CAPTURES.name))

@@ -26,13 +26,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.rows import without_empty
 from clwl_spark.settings import parse_duration, parse_timestamp
-from clwl_spark.tables import (
-    DATA_CHANGES,
-    MESSAGES,
-    OUTCOMES,
-    PATH_COUNTS,
-    REJECTED_MESSAGES,
-)
+from clwl_spark.tables import DATA_CHANGES, MESSAGES, OUTCOMES, PATH_COUNTS, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import from_local, round_down
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind

@@ -76,14 +76,7 @@ from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
 from clwl_spark.spark.frames import distinct_rows
-from clwl_spark.tables import (
-    BALANCE_HISTORY,
-    HOP_ENDINGS,
-    HOPS,
-    MESSAGES,
-    OUTCOMES,
-    RUNS,
-)
+from clwl_spark.tables import BALANCE_HISTORY, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tables.normalize.by_arrow import normalize_table

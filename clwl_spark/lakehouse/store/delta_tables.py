@@ -136,13 +136,7 @@ from clwl_spark.spark.frames import (
 )
 from clwl_spark.spark.materialize import DRIVER_ROWS, is_releasing, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.tables import (
-    SNAPSHOT_CHANGES,
-    SNAPSHOT_CONTENT,
-    SNAPSHOTS,
-    TABLES,
-    Table,
-)
+from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.require import cast_to_table, check_column_types, conform_to_table

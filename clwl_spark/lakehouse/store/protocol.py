@@ -22,11 +22,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError, DeltaProtocolError
-from pyarrow.dataset import (
-    FileSystemDataset,
-    ParquetFileFormat,
-    ParquetReadOptions,
-)
+from pyarrow.dataset import FileSystemDataset, ParquetFileFormat, ParquetReadOptions
 from pyarrow.fs import FileSystem, LocalFileSystem, SubTreeFileSystem
 from pyspark.sql.types import StructType
 

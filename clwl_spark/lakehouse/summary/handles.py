@@ -59,12 +59,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import CLASS_ID, FIRST_PLAN_ID, HAPPENS, HOP
-from clwl_spark.tables.timestamps import (
-    DAY,
-    LAST,
-    format_micros,
-    from_epoch_micros,
-)
+from clwl_spark.tables.timestamps import DAY, LAST, format_micros, from_epoch_micros
 
 HANDLE_AGE: Final = 7 * DAY
 """How long a lost route keeps the doubt. Without a limit, a retired host would keep it for ever."""

@@ -51,12 +51,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
 from clwl_spark.tables.days import from_local, local_sql, to_local
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
-from clwl_spark.tables.timestamps import (
-    HOUR,
-    format_timestamp,
-    from_epoch_micros,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _KINDS: Final = (DoubtKind.MISSING_PUTS, DoubtKind.FEED_STOPPED)

@@ -18,12 +18,7 @@ from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
-from clwl_spark.tables.timestamps import (
-    DAY,
-    format_micros,
-    from_epoch_micros,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import DAY, format_micros, from_epoch_micros, to_epoch_micros
 
 _INVALID_VALUE: Final = (
     "a value is missing or invalid",

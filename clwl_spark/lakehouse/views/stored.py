@@ -23,13 +23,7 @@ from clwl_spark.lakehouse.views.definitions import (
 )
 from clwl_spark.lakehouse.views.kept_columns import PUTS, read_kept_types, views_with
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables import (
-    IN_LEDGER,
-    INTERNAL,
-    LEDGER,
-    TABLES,
-    Table,
-)
+from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES, Table
 from clwl_spark.tables.ledger import CELLS, KIND, PLAIN_NAMES
 
 _MAIN_VIEWS: Final = ("puts", "traffic")

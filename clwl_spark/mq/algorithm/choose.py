@@ -19,12 +19,7 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.mq.algorithm.compiled import (
-    compile_now,
-    compiled_unless_small,
-    inlined,
-    internal,
-)
+from clwl_spark.mq.algorithm.compiled import compile_now, compiled_unless_small, inlined, internal
 from clwl_spark.mq.algorithm.records import (
     NO_RECORD,
     NO_RECORDS,

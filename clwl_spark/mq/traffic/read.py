@@ -21,13 +21,7 @@ from clwl_spark.mq.text.parsers import JsonDecoder, json_objects
 from clwl_spark.mq.traffic import activity, counters, events, probes, smf
 from clwl_spark.mq.traffic.activity import Operations, add_operations, is_trace
 from clwl_spark.mq.traffic.events import event_records, is_event
-from clwl_spark.mq.traffic.records import (
-    Document,
-    InvalidRecord,
-    Items,
-    Record,
-    RecordError,
-)
+from clwl_spark.mq.traffic.records import Document, InvalidRecord, Items, Record, RecordError
 from clwl_spark.mq.traffic.spans import is_otlp_spans, span_records
 
 STARTS: Final = re.compile(

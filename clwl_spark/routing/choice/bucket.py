@@ -52,13 +52,7 @@ from clwl_spark.routing.state import (
     serialize_state,
 )
 from clwl_spark.routing.stored_bindings import StoredBindings
-from clwl_spark.routing.transport.blocks import (
-    WITH_IDS,
-    BlockForm,
-    equal_runs,
-    plan_ids,
-    to_ipc,
-)
+from clwl_spark.routing.transport.blocks import WITH_IDS, BlockForm, equal_runs, plan_ids, to_ipc
 from clwl_spark.routing.transport.window import Payloads, Slice, Spool, Window, sort_window
 from clwl_spark.snapshots.catalog import SnapshotRef, snapshot_names
 from clwl_spark.tables import SAVED_STATES

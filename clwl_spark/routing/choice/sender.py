@@ -10,13 +10,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from clwl_spark.mq.algorithm.choose import (
-    History,
-    Longs,
-    Puts,
-    Routed,
-    choose_with_overrides,
-)
+from clwl_spark.mq.algorithm.choose import History, Longs, Puts, Routed, choose_with_overrides
 from clwl_spark.mq.algorithm.records import NO_RECORDS, Records
 from clwl_spark.routing.choice.exit_rounds import Balancing, Chooser, choose_with_exit
 from clwl_spark.routing.plans.bucket_plans import BucketPlans

@@ -36,12 +36,7 @@ from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 from clwl_spark.tables.normalize import spellings
 from clwl_spark.tables.normalize.by_spark import unpadded
 from clwl_spark.tables.puts.by_spark import are_instants, may_be_quoted, parse_iso_times, unquoted
-from clwl_spark.tables.puts.cells import (
-    NO_ZONE,
-    ReadOptions,
-    convert_fields,
-    is_handle_field,
-)
+from clwl_spark.tables.puts.cells import NO_ZONE, ReadOptions, convert_fields, is_handle_field
 from clwl_spark.tables.puts.contents import FieldContents
 from clwl_spark.tables.puts.mapping import (
     COLUMNS,

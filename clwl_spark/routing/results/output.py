@@ -15,11 +15,7 @@ from clwl_spark.errors import EngineError, InputError
 from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.bucket_plans import SnapshotSchedule
 from clwl_spark.routing.plans.classes import class_members
-from clwl_spark.routing.results.answers import (
-    ANSWER_SCHEMA,
-    Answers,
-    decode_dictionaries,
-)
+from clwl_spark.routing.results.answers import ANSWER_SCHEMA, Answers, decode_dictionaries
 from clwl_spark.routing.results.hop_rows import (
     HOP_ANSWERS,
     KIND_WALKED,

@@ -37,12 +37,7 @@ from clwl_spark.tables.puts.mapping import (
     normalize_table_field,
 )
 from clwl_spark.tables.puts.timestamps import TimestampReader
-from clwl_spark.tables.puts.values import (
-    cells_as_text,
-    clean_cells,
-    convert_distinct,
-    decode_cells,
-)
+from clwl_spark.tables.puts.values import cells_as_text, clean_cells, convert_distinct, decode_cells
 from clwl_spark.tables.routing import ANNOTATIONS
 
 Mask = NDArray[np.bool_]

@@ -30,12 +30,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import REACHED_AT, WAIT_END, WaitEnd
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HOP
 from clwl_spark.tables.timestamps import FIRST, LAST
-from clwl_spark.tables.waiting import (
-    DUPLICATE,
-    MESSAGE_KEY,
-    IneligibleReason,
-    Reallocation,
-)
+from clwl_spark.tables.waiting import DUPLICATE, MESSAGE_KEY, IneligibleReason, Reallocation
 from clwl_spark.tools.reallocate.account import GONE_AT, HELD_UNTIL, HOP_VIA, ORIGIN, routed_legs
 from clwl_spark.tools.reallocate.events import Sender, WaitingFilter
 from clwl_spark.tools.reallocate.plans import ineligible_reasons

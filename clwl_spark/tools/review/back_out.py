@@ -29,11 +29,7 @@ from clwl_spark.tools.review.order import MidwayCheck
 from clwl_spark.tools.review.result import BackOut
 from clwl_spark.tools.shared.mqsc.edits import Edit, ObjectState, edits_between, object_state
 from clwl_spark.tools.shared.mqsc.scripts import ScriptRun, run_statements
-from clwl_spark.tools.shared.mqsc.statements import (
-    QmgrObject,
-    ScriptStatement,
-    statements_in,
-)
+from clwl_spark.tools.shared.mqsc.statements import QmgrObject, ScriptStatement, statements_in
 
 
 class _Attempt(NamedTuple):

@@ -30,11 +30,7 @@ from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.rows import Row, group_by, without_empty
 from clwl_spark.snapshots.environments import infer_environments
-from clwl_spark.snapshots.input_files import (
-    find_definition_sources,
-    find_sources,
-    parse_each_file,
-)
+from clwl_spark.snapshots.input_files import find_definition_sources, find_sources, parse_each_file
 from clwl_spark.snapshots.project import Project, absolute_path, find_project, project_for_file
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.filesystem.git import at_revision

@@ -18,10 +18,7 @@ from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount, stored_ending
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.mq.vocabulary import (
-    ChannelType,
-    ObjectType,
-)
+from clwl_spark.mq.vocabulary import ChannelType, ObjectType
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.survey import survey_batch
 from clwl_spark.routing.intake.user_frame import UserFrame

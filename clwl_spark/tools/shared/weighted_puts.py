@@ -17,10 +17,7 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.planning.name_classes import OTHER_LEVEL, OTHER_QMGR, OTHER_QUEUE
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import (
-    MESSAGES,
-    REJECTED_MESSAGES,
-)
+from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.routing import PUT_COLUMNS

@@ -22,10 +22,7 @@ from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.tables.timestamps import (
-    format_micros,
-    to_epoch_micros,
-)
+from clwl_spark.tables.timestamps import format_micros, to_epoch_micros
 from clwl_spark.tools.where.own_values import PutKey, in_turn, period_of
 
 _DIGITS: Final = 16

@@ -64,14 +64,8 @@ from clwl_spark.tables.puts.mapping import (
     count_needed_columns,
     normalize_table_field,
 )
-from clwl_spark.tables.puts.timestamps import (
-    DateOrderError,
-)
-from clwl_spark.tables.puts.values import (
-    cells_as_text,
-    cells_matching,
-    clean_cells,
-)
+from clwl_spark.tables.puts.timestamps import DateOrderError
+from clwl_spark.tables.puts.values import cells_as_text, cells_matching, clean_cells
 from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import DAY
 

@@ -30,15 +30,7 @@ from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import HELD_TABLES, HOP_ENDINGS, HOPS, OUTCOMES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS, HELD_MESSAGES, RECORDED_RESULTS
-from clwl_spark.tables.hops import (
-    DISPOSITION,
-    ENDING_ID,
-    ENDS,
-    FINAL,
-    FIRST_PLAN_ID,
-    HAPPENS,
-    HOP,
-)
+from clwl_spark.tables.hops import DISPOSITION, ENDING_ID, ENDS, FINAL, FIRST_PLAN_ID, HAPPENS, HOP
 from clwl_spark.tables.timestamps import DAY
 
 _PUT: Final = "put_key"

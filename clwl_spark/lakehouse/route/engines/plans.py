@@ -31,16 +31,9 @@ from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.links.starts import START_SCHEMA
 from clwl_spark.routing.planning.name_classes import NameClasses
 from clwl_spark.routing.planning.plans import RuleSet, plan_id
-from clwl_spark.routing.plans.classes import (
-    ClassMap,
-    DistinctPuts,
-    collect_puts,
-    counted_requests,
-)
+from clwl_spark.routing.plans.classes import ClassMap, DistinctPuts, collect_puts, counted_requests
 from clwl_spark.routing.plans.plan_cache import PlanFacts, PlanScope, gather_facts
-from clwl_spark.routing.plans.plan_maker import (
-    PlanMaker,
-)
+from clwl_spark.routing.plans.plan_maker import PlanMaker
 from clwl_spark.routing.walk.slices import Slices, message_count, sample_batch
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.conf import INTERPRETED_REQUESTS, broadcast, in_few_tasks, interpreting

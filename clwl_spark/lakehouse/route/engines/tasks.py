@@ -28,12 +28,7 @@ from numpy.typing import NDArray
 
 from clwl_spark import tables
 from clwl_spark.errors import LakeStateError
-from clwl_spark.lakehouse.route.output import (
-    Destination,
-    ordered_answers,
-    write_file,
-    write_walked,
-)
+from clwl_spark.lakehouse.route.output import Destination, ordered_answers, write_file, write_walked
 from clwl_spark.lakehouse.runs.intake.by_arrow import (
     NO_ERROR,
     Requests,
