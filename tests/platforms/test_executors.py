@@ -102,6 +102,27 @@ def test_hops_and_state_are_the_same_after_executors_are_killed_in_a_walk(tmp_pa
     assert forwarded == [(f"order {x}", ("ONE", "TWO")[x % 2]) for x in range(2501, 5002)]
 
 
+def test_the_daily_job_on_two_workers_survives_an_executor_killed_in_its_walk(
+    tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    daily = ["daily", f"--topology={write_dumps(0)}", f"--records={write_puts(0, count=40)}"]
+    assert main([*daily, "--lake=calm"]) == 0
+    job = [
+        *FEW_TASKS,
+        *(f"--conf=spark.{jvm}.extraJavaOptions={SHORT_RUN}" for jvm in ("driver", "executor")),
+        f"--py-files={routing_jobs.__file__}",
+        str(Path(routing_jobs.__file__).with_name("disturbed_daily.py")),
+    ]
+    daily += ["--lake=lake", "--engine=spark", "--set=state_partitions=2"]
+    with standalone_cluster(tmp_path / "cluster", workers=2) as master:
+        done = submitted(tmp_path, master, sys.executable, *job, "in_walk", *daily)
+    assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
+    assert Path("killed").exists()
+    for table in ("messages", "outcomes", "hops", "balance_history"):
+        assert rows_of("lake", table) == rows_of("calm", table)
+
+
 @pytest.fixture
 def store(tmp_path, monkeypatch):
     """An S3 server, whose address and credentials every new process inherits."""
