@@ -102,9 +102,12 @@ def test_the_daily_job_finds_the_same(history, expected):
 
 
 def test_the_summary_of_a_day_takes_few_jobs(history):
-    """A day with failures takes 15. This one adds traces, rejects and changes without a time."""
+    """This day has traces, rejects and changes without a time, and lists its changes of choice.
+
+    It also corrects Monday, so it looks for doubts in its own puts, and again in the changed ones.
+    """
     jobs = history.jobs["tuesday"]
-    assert 0 < jobs["clwl daily: summary"] <= 29, jobs
+    assert 0 < jobs["clwl daily: summary"] <= 54, jobs
 
 
 def test_the_outage_delays_and_fails_the_tutorials_messages(history):
