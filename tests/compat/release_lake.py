@@ -1,8 +1,8 @@
 """A lake stored by a release, and where that release sent the messages that came next.
 
-To record a release, run this file with that release on the path, in an empty folder:
+To record a release, run this file with that release and `tests` on the path, in an empty folder:
 
-    python release_lake.py tests/compat/releases/COMMIT.tar.xz
+    python release_lake.py tests/compat/releases/VERSION.tar.xz
 
 With an engine as second argument, it records a run of that engine that is killed after its
 outcomes are written. Those archives go into `releases/killed`.
@@ -18,8 +18,10 @@ from unittest.mock import patch
 
 import pyarrow.compute as pc
 from deltalake import DeltaTable, write_deltalake
+from support.lakes.lake_rows import stored_rows, tables_of
 
 from clwl_spark.cli import main
+from clwl_spark.lakehouse.route import commit
 
 CLUSTER = ("--qmgrs", "6", "--instances", "3", "--on-open", "0.4", "--messages", "203")
 
@@ -29,7 +31,7 @@ def rows(table):
 
 
 def row_counts(lake):
-    return {x.parent.name: rows(x.parent).num_rows for x in sorted(lake.glob("*/_delta_log"))}
+    return {table: stored_rows(lake, table).num_rows for table in sorted(tables_of(lake))}
 
 
 def append_the_same_puts(lake):
@@ -57,9 +59,9 @@ def record_killed_run(target, engine):
     shutil.copytree("lake", "whole")
     expected = {"outcomes": route_the_same_puts_again(Path("whole"))}
     append_the_same_puts(Path("lake"))
-    with patch("clwl_spark.pipeline.commit._write_state", side_effect=OSError), suppress(Exception):
+    with patch.object(commit, "_write_state", side_effect=OSError), suppress(Exception):
         main(route)
-    assert "RUNNING" in rows(Path("lake/runs"))["status"].to_pylist()
+    assert "RUNNING" in stored_rows("lake", "runs")["status"].to_pylist()
     Path("expected.json").write_text(json.dumps(expected))
     with tarfile.open(target, "w:xz") as archive:
         archive.add("lake")

@@ -2,7 +2,7 @@
 
 Run it with the release and `tests` on the path, and pack the lake:
 
-    tar -cJf tests/compat/releases/outages/COMMIT.tar.xz -C FOLDER lake
+    tar -cJf tests/compat/releases/outages/VERSION.tar.xz -C FOLDER lake
 
 On day 1, the channel to the gateway retries. Day 2 is healthy, and the gateway has traced puts of
 its own. On day 3, the gateway's channels retry, so the lake ends with messages that still wait.

@@ -22,7 +22,7 @@ TRACED = len(release_outage.TRACED_HOSTS)
 
 def recorded_lakes():
     for archive in sorted(OUTAGES.glob("*.tar.xz")):
-        yield pytest.param(archive, id=archive.name.partition(".")[0], marks=pytest.mark.full)
+        yield pytest.param(archive, id=archive.name.removesuffix(".tar.xz"), marks=pytest.mark.full)
 
 
 def choices(folder):
