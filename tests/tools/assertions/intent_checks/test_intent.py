@@ -262,8 +262,10 @@ PROPOSED = {
 
 @pytest.mark.core
 def test_assert_checks_a_snapshot_with_the_stored_traffic(lake, tmp_path):
-    results = lake.assert_(write_file(tmp_path, PROPOSED)).to_json()["results"]
+    checked = lake.assert_(write_file(tmp_path, PROPOSED))
+    results = checked.to_json()["results"]
     assert dict(zip(PROPOSED, (result["verdict"] for result in results), strict=True)) == PROPOSED
+    assert checked.to_json()["snapshot_id"] in str(checked)
 
 
 @pytest.mark.parametrize("command", ["assert", "validate --gates"])
