@@ -75,6 +75,9 @@ def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
             # These steps share the period's counts, and the keys of the puts that are left out.
             with releasing():
                 result = _check_results(context, settings, result)
+        else:
+            page = write_daily_report(context, settings.report, result, is_whole_lake=False)
+            result = replace(result, report=page)
     result = with_failed_steps(result)
 
     # Report the warnings of gates that the previous job did not have.

@@ -1,10 +1,22 @@
 """The daily job's step `report`: write the HTML report, if the user has asked for one."""
 
+from datetime import UTC, datetime
+
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.job.settings import ReportWriter
 from clwl_spark.lakehouse.job.verdict import with_failed_steps
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.spark.filesystem.locations import Location
+from clwl_spark.tables.timestamps import format_timestamp
+
+
+def clear_daily_report(writer: ReportWriter | None) -> None:
+    """Replace the last job's report, whose OK must not remain if this job stops or is killed."""
+    if writer:
+        start = format_timestamp(datetime.now(UTC), "seconds")
+        text = f"the job that started at {start} has not finished. If it has stopped, see its log."
+        writer.write_text([Assessment(Verdict.UNKNOWN, text).sentence])
 
 
 def write_daily_report(
@@ -15,8 +27,7 @@ def write_daily_report(
         return None
     account = with_failed_steps(result).puts
     if result.puts.dispositions is None and not is_whole_lake:
-        # There are no routed puts to show, but the last job's report must not remain.
+        # There are no routed puts to show.
         doubts = [f"Doubt: {doubt.text}" for doubt in account.doubts[1:]]
         return writer.write_text([account.assessment.sentence, *doubts])
-    failure = account.assessment if account.failed_gates or result.load_error else None
-    return writer.write_page(context, result.choice_changes, failure)
+    return writer.write_page(context, result.choice_changes, account.assessment)

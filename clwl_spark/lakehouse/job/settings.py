@@ -45,7 +45,7 @@ class Scope:
 class ReportWriter:
     """Writes report.html and returns its location: the whole page, or only some paragraphs."""
 
-    write_page: Callable[[Context, Sequence[ChoiceChange], Assessment | None], Location]
+    write_page: Callable[[Context, Sequence[ChoiceChange], Assessment], Location]
     write_text: Callable[[Sequence[str]], Location]
 
 

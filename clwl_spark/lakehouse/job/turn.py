@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from clwl_spark.errors import LakeBusyError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.alert import alert_of_error
+from clwl_spark.lakehouse.job.report import clear_daily_report
 from clwl_spark.lakehouse.job.settings import JobSettings
 from clwl_spark.lakehouse.runs.lock import one_job
 
@@ -18,8 +18,9 @@ def taking_turn(context: Context, settings: JobSettings) -> Iterator[None]:
     """
     with ExitStack() as stack:
         try:
+            clear_daily_report(settings.report)
             stack.enter_context(one_job(context.lake, context.settings.job_wait.total_seconds()))
-        except LakeBusyError as error:
+        except Exception as error:
             if settings.on_failure:
                 alert_of_error(settings.on_failure, context.source.root, error)
             raise

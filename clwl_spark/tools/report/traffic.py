@@ -64,15 +64,15 @@ def first_hop_traffic(context: Context) -> Traffic:
 class WholePaths:
     """The lake's outcomes, how their messages finally end, and the latest snapshot's diagnosis.
 
-    The explorer, the report and the demo all take their verdict on traffic from here. `job_failure`
-    is the verdict of a job whose gates or load failed, which replaces an OK in that job's report.
+    The explorer, the report and the demo all take their verdict on traffic from here. `job_verdict`
+    is that of the daily job which writes the report.
     """
 
     first_hops: Traffic
     dispositions: DispositionCounts
     diagnosis: Diagnosis | None = None
     history: History = field(default_factory=History)
-    job_failure: Assessment | None = None
+    job_verdict: Assessment | None = None
 
     @classmethod
     def of(cls, first_hops: Traffic, history: History) -> "WholePaths":
@@ -113,9 +113,9 @@ class WholePaths:
 
     @property
     def now(self) -> Assessment:
-        """The verdict on the present, in which a repaired cause is no longer harm."""
+        """The verdict on the present, where a repaired cause is no harm, or the job's if worse."""
         now = self.history.now(self.assessment)
-        return self.job_failure if self.job_failure and now.verdict == Verdict.OK else now
+        return min(now, self.job_verdict or now, key=lambda each: [*Verdict].index(each.verdict))
 
     def history_json(self) -> Row:
         """Return JSON on the period, its doubts and timeline, and the verdict on the present."""

@@ -79,7 +79,7 @@ def write_report(
     context: Context,
     folder: Location,
     moves: Sequence[ChoiceChange] | None = None,
-    job_failure: Assessment | None = None,
+    job_verdict: Assessment | None = None,
     *,
     sweeps: bool = False,
 ) -> ReportResult:
@@ -100,7 +100,7 @@ def write_report(
     findings = route_findings(data)
     history = read_history(context, data.endings, data.paths, owns_paths=True)
     first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
-    traffic = replace(WholePaths.of(first_hops, history), job_failure=job_failure)
+    traffic = replace(WholePaths.of(first_hops, history), job_verdict=job_verdict)
     charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
     # The page runs the explorer's scripts. These are the answers to their requests, by path.
     documents: dict[str, Row] = {

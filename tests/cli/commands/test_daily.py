@@ -5,6 +5,7 @@ import re
 import shutil
 import sys
 from contextlib import chdir
+from html import escape
 from pathlib import Path
 
 import pytest
@@ -79,14 +80,54 @@ def write_gate(sql):
     return "--gates=gates.yml"
 
 
+def headline_of(report):
+    saved = re.search(r'id="saved">(.*?)</script>', Path(report).read_text())[1]
+    return json.loads(saved)["traffic"]["now"]
+
+
 @pytest.mark.core
 def test_the_report_of_a_job_is_not_ok_if_a_gate_has_failed(job):
     write_day(2, "GOOD")
     code, done = job(*BOTH, write_gate("SELECT 1 FROM traffic"), "--report=pages")
-    saved = re.search(r'id="saved">(.*?)</script>', Path(done["report"]).read_text())[1]
-    headline = json.loads(saved)["traffic"]["now"]
+    headline = headline_of(done["report"])
     assert (code, headline["verdict"]) == (1, "unknown")
     assert headline["verdict_text"] == done["verdict_text"]
+
+
+def test_the_report_of_a_job_is_not_ok_if_its_delivery_was_rejected(job):
+    delivery = (*BOTH, "--feed=f", "--period=2026-03-02", "--report=pages")
+    write_day(2, "GOOD", "GOOD")
+    code, done = job(*delivery)
+    assert (code, headline_of(done["report"])["verdict"]) == (0, "ok")
+    write_day(2, "GOOD")
+    assert job(*delivery)[0] == 2
+    assert headline_of(done["report"])["verdict"] == "unknown"
+
+
+@pytest.mark.core
+def test_a_job_that_stops_does_not_leave_the_last_jobs_report(job):
+    write_day(2, "GOOD")
+    code, done = job(*BOTH, "--report=pages")
+    page = Path(done["report"])
+    healthy = page.read_text()
+    assert (code, headline_of(page)["verdict"]) == (0, "ok")
+    for missing in ("--records=missing.csv", "--topology=missing.mqsc"):
+        page.write_text(healthy)
+        assert job(missing, "--report=pages")[0] == 2
+        assert "<p>UNKNOWN: " in page.read_text()
+
+
+def test_a_job_without_any_puts_reports_its_verdict(job):
+    write_day(2)
+    _, done = job("--topology=dump.mqsc", "--report=pages", lake="new")
+    assert escape(done["verdict_text"]) in Path(done["report"]).read_text()
+
+
+def test_the_report_of_a_job_shows_its_harm_although_the_cause_is_repaired(job):
+    write_day(2, "LATE")
+    Path("dump.mqsc").write_text(DUMP.format(day=3, channel="K.QM2").replace("GOOD", "LATE"))
+    code, done = job(*BOTH, "--report=pages")
+    assert (code, done["verdict"], headline_of(done["report"])["verdict"]) == (1, "harm", "harm")
 
 
 @pytest.mark.core
