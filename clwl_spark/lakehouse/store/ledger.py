@@ -206,7 +206,13 @@ def _newest_version(tables: DeltaTables) -> tuple[str, int, *tuple[Hashable, ...
     """Return the ledger's Delta ID and version, and what distinguishes it from a copy's."""
     # With delta-rs, only `exists` reports a damaged log. On Spark it would be one more request.
     may_exist = not tables.uses_delta_rs or tables.exists(LEDGER.name)
-    identity = tables.backend.identity(LEDGER.name) if may_exist else None
+    try:
+        identity = tables.backend.identity(LEDGER.name) if may_exist else None
+    except PySparkException as error:
+        if "UNSUPPORTED_PIPELINE_SPARK_SQL_COMMAND" not in str(error):
+            raise
+        # A declarative pipeline may not ask. This equals no version, so the rows are read again.
+        return ("", 0, object())
     if identity is None:
         return _MISSING
     table_id, number = identity

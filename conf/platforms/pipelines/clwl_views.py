@@ -14,6 +14,9 @@ from pyspark.sql import functions as F
 import clwl_spark as cw
 
 LAKE = os.environ.get("CLWL_LAKE", "/data/lake")
+# For a lake that was upgraded from a release before 2.0, set CLWL_PREFIX to an empty text.
+PREFIX = os.environ.get("CLWL_PREFIX", "_clwl_")
+FOLDERS = {x: PREFIX + x for x in ("held_messages", "held_paths")}
 OBJECT = ("object_type", "object_name", "object_qmgr")
 VIEWS = {x["name"]: x for x in cw.views().to_json()["views"]}
 
@@ -46,7 +49,7 @@ def share_per_hour() -> DataFrame:
 def dispositions_per_hour() -> DataFrame:
     """How messages end and why, at any hop. This is clwl's own view, over the lake's tables."""
     view = VIEWS["dispositions_per_hour"]
-    inputs = [f"{x} AS (TABLE delta.`{LAKE}/{x}`)" for x in view["tables"]]
+    inputs = [f"{x} AS (TABLE delta.`{LAKE}/{FOLDERS.get(x, x)}`)" for x in view["tables"]]
     inputs += [f"{x} AS ({VIEWS[x]['sql']}\n)" for x in view["views"]]
     return SparkSession.active().sql(f"WITH {', '.join(inputs)} ({view['sql']}\n)")
 
