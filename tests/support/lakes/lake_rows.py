@@ -84,10 +84,10 @@ def _comparable(lake, table):
 
 
 def same(left, right):
-    """Whether two tables have the same rows; of many, sorted by what identifies a message."""
+    """Whether two tables have the same rows; of many, sorted by their plain columns."""
     if isinstance(left, Counter):
         return left == right
-    order = [("qmgr", "ascending"), ("put_seq", "ascending")]
+    order = [(field.name, "ascending") for field in left.schema if not field.type.num_fields]
     tables = (x.take(pc.sort_indices(x, order)).combine_chunks() for x in (left, right))
     return next(tables).equals(next(tables))
 
