@@ -10,6 +10,7 @@ import duckdb
 import pytest
 from lakehouse.questions.asking import rows_of
 from support.estates.week import Week
+from support.platforms.other_versions import python_of
 from support.platforms.platform_home import DBT, platform_program
 from support.platforms.platform_lake import first_hop_shares, in_order
 
@@ -22,11 +23,12 @@ pytestmark = pytest.mark.usefixtures("_without_java")
 
 def build(lake, folder):
     """Build the models over a lake, and ask their tests."""
+    python = python_of("3.13") or pytest.skip("dbt-core 1.11 needs Python 3.13, not 3.14")
     shutil.copytree(PROJECT, folder, dirs_exist_ok=True)
     runpy.run_path(str(folder / "write_models.py"))
     env = os.environ | {"CLWL_LAKE": str(lake), "DBT_SEND_ANONYMOUS_USAGE_STATS": "False"}
     return subprocess.run(
-        [platform_program("dbt", DBT), "build", "--profiles-dir", "."],
+        [platform_program("dbt", DBT, python), "build", "--profiles-dir", "."],
         cwd=folder, env=env, capture_output=True, text=True, check=False,
     )  # fmt: skip
 
