@@ -61,7 +61,7 @@ def test_s3a_by_spark_then_without_java(tmp_path, monkeypatch):
             monkeypatch.setenv(name, value)
         settings = {"lake": f"s3a://{BUCKET}/lake", "storage.endpoint": server.endpoint}
         said = assert_at_home(tmp_path, settings, jars, SECRET, commands)
-        assert [said[x]["engine"] for x in ("route", commands[-1])] == ["spark", "spark"]
+        assert [said[x]["engine"] for x in commands if x.startswith("route")] == ["spark"] * 2
         later = OF_THE_NIGHT["puts.csv"].replace("SHOP1", "SHOP2")
         (tmp_path / "later.csv").write_text(later)
         back = ("load ../later.csv", "route", "state verify")

@@ -22,6 +22,8 @@ OF_A_RUN = {
     "messages_id",
 }
 """Columns that are other ones in each run, or lake."""
+OF_A_LAKE = {*OF_A_RUN, "mark", "validation_id", "judged_at", "report"}
+"""Also the columns with the IDs of Delta tables, and with the ID and time of a validation."""
 
 
 def table_folder(lake, table):
@@ -42,10 +44,10 @@ def stored_rows(lake, table):
     return delta.to_pyarrow_dataset().to_table()
 
 
-def rows_of(lake, table):
+def rows_of(lake, table, ignored=OF_A_RUN):
     """The rows of a lake's table as text, how often each is there."""
     found = stored_rows(lake, table)
-    kept = found.select([x for x in found.column_names if x not in OF_A_RUN])
+    kept = found.select([x for x in found.column_names if x not in ignored])
     return Counter(map(repr, kept.to_pylist())) if kept.num_rows < 5_000 else kept
 
 
@@ -79,7 +81,7 @@ def differing(left, right):
 
 def _comparable(lake, table):
     if table != "runs":
-        return rows_of(lake, table)
+        return rows_of(lake, table, OF_A_LAKE)
     return Counter(map(repr, stored_rows(lake, table).select(COUNTED).to_pylist()))
 
 
