@@ -20,7 +20,7 @@ LINE_LENGTH: Final = 72
 
 _INDENT: Final = "   "
 _GENERIC: Final = re.compile(r"[A-Z0-9._/%]*\*")
-_PARAMETER: Final = re.compile(rf"(?:{QUOTED}|\S)++")
+_PARAMETER: Final = re.compile(rf"(?>(?:{QUOTED}|\S)+)")
 _MISREAD_LINE: Final = re.compile(r"[\s*]|DEF|ALT|DEL", re.IGNORECASE)
 """Starts of a continuation line that would be trimmed, or read as a comment or a new command."""
 

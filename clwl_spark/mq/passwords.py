@@ -17,7 +17,7 @@ _COMMAND_LINES: Final = ("APPLICID", "STARTCMD", "STOPCMD")
 _WORD: Final = re.compile(r"(?<![\w./%$])[A-Za-z]\w{3,}+(?![./%])")
 _VALUE: Final = re.compile(rf"\s*+\(\s*+({QUOTED}|[^'\"()]*+)\s*+\)")
 _PARAMETERS: Final = re.compile(
-    rf"(?:[\s,]*+[A-Za-z]\w*+(?:\s*+\((?:[^'()]++|{QUOTED}|\(\d+\))*+\))?+)*+[\s;+-]*+"
+    rf"(?>(?:[\s,]*+[A-Za-z]\w*+(?>(?:\s*+\((?>(?:[^'()]++|{QUOTED}|\(\d+\))*)\))?))*)[\s;+-]*+"
 )
 _ENDS_NAME: Final = re.compile(r"'?\)")
 _OPENS: Final = re.compile(r"\s*+[(\[{=]|\s*+:\s*+\S|\s++['\"]|['\"]\w")
@@ -25,7 +25,7 @@ _IS_COMMAND: Final = re.compile(
     r"(?i)\s*(?:(?:DEF|ALT|SET)\w*\s+\w+\s*\(|ALT\w*\s+QMGR)|\s*\w+\s*\("
 )
 _PROCESS_USERDATA: Final = re.compile(r"(?i)\bPRO(?:CESS)?\s*\(.*\bUSERDATA")
-_IN_JSON: Final = re.compile(r'("(\w+)"\s*+:\s*+")((?:[^"\\]|\\.)*+)')
+_IN_JSON: Final = re.compile(r'("(\w+)"\s*+:\s*+")((?>(?:[^"\\]|\\.)*))')
 _IN_TEXT: Final = re.compile(
     r"(?i)((?:passw(?:or)?d|pwd|secret|api_?key)\s*+=\s*+|(?<!\w)--?(?:passw(?:or)?d|pwd?)\s++)"
     r"(?:\"[^\"]*+\"|''[^']++''|[^\s'\"]++)|(://[^\s:/@']++:)[^\s/@']++(?=@)"

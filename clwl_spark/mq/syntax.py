@@ -20,7 +20,7 @@ from clwl_spark.mq.text.lists import other_than, trimmed_items
 
 UNQUOTED: Final = re.compile(r"[A-Z0-9._/%]+")
 """Text that MQ reads unchanged without quotes."""
-QUOTED: Final = r"'[^']*+(?:''[^']*+)*+'"
+QUOTED: Final = r"'[^']*+(?>(?:''[^']*+)*)'"
 LIST_ITEM: Final = re.compile(rf"{QUOTED}|[^',\s]+")
 
 

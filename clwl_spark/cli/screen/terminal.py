@@ -16,7 +16,7 @@ from rich.padding import Padding
 from rich.segment import Segment
 from rich.text import Text
 
-_VALUE: Final = r"\((?:'[^']*+'|\([^()]*+\)|[^()'])*+\)"
+_VALUE: Final = r"\((?>(?:'[^']*+'|\([^()]*+\)|[^()'])*)\)"
 _VERBS: Final = (
     "ALTER|CLEAR|DEFINE|DELETE|DISPLAY|PING|REFRESH|RESET|RESOLVE|RESUME|SET|START|STOP|SUSPEND"
 )
@@ -25,7 +25,7 @@ _WORD: Final = re.compile(
     \S*?\b(?:{_VERBS})(?:\ [A-Z][A-Z0-9]*+(?:{_VALUE}|\b))+(?:\ on\ \S)?\S*  # MQSC
     | `clwl\ [^`]*+\S*
     | \(?clwl\ [a-z-]+\ (?:\S+\ ){{0,2}}--[a-z].*  # Its arguments can reach to the end of the line.
-    | (?:[A-Z]\('[^']*+'|\S)++
+    | (?>(?:[A-Z]\('[^']*+'|\S)+)
     """,
     re.VERBOSE,
 )

@@ -216,7 +216,7 @@ _MESSAGE: Final = re.compile(r"\s*+(?:[^\n]*[^.\s\u3002] *\n){0,3}?[^\n]*?(?:\.(
 _ZOS_MESSAGE: Final = re.compile(r"\s*+[^\n]*(?:\n +[A-Za-z][^\n]*){0,3}")
 """A line and its indented continuations. It ends without a period."""
 _EXPLANATION: Final = re.compile(
-    r"(?:[ >]*\n)*+(?:[ >]*+(?:[^\W\da-z_]{4,} ?:.*|[^\W\d_][^\n<>={}$]*+)(?:\n[ >]*)?\n?){0,12}"
+    r"(?>(?:[ >]*\n)*)(?:[ >]*+(?:[^\W\da-z_]{4,} ?:.*|[^\W\d_][^\n<>={}$]*+)(?:\n[ >]*)?\n?){0,12}"
 )
 """MQ's labels and prose. A prompt, a timestamp, a setting or a message body ends it."""
 _LABEL: Final = re.compile(r"\s[^\W\da-z_]{4,} ?:")

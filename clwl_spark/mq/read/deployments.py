@@ -324,7 +324,7 @@ QMNAME: Final = "QMNAME"
 AUTOCL: Final = "AUTOCL"
 CONNAME: Final = "CONNAME"
 
-_VALUE: Final = re.compile(r"('(?:[^']|'')*+')|\(\s*+((?:[^'()]|\(\d++\))*+)\)")
+_VALUE: Final = re.compile(r"('(?>(?:[^']|'')*)')|\(\s*+((?>(?:[^'()]|\(\d++\))*))\)")
 """A quoted string, or the unquoted value of an attribute, which may end in a port number."""
 
 

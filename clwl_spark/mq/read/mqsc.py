@@ -120,8 +120,8 @@ def parse_comment_attributes(comment: str) -> Mapping[str, str]:
 
 
 # Possessive quantifiers: an unclosed quote or parenthesis must fail at once, not by backtracking.
-_INNER = rf"\((?:[^'()]++|{QUOTED})*+\)"
-_VALUE = rf"\((?:[^'()]++|{QUOTED}|{_INNER})*+\)"
+_INNER = rf"\((?>(?:[^'()]++|{QUOTED})*)\)"
+_VALUE = rf"\((?>(?:[^'()]++|{QUOTED}|{_INNER})*)\)"
 _FLAG = "REPLACE|NOREPLACE"
 
 _GRAMMAR = rf"""
@@ -130,7 +130,7 @@ VERB.3: /(?:{"|".join(VERBS)})\b/i
 QMGR.3: /QMGR\b/i
 OBJECT.3: /(?:{"|".join(OBJECTS)})\s*{_VALUE}/i
 FLAG.2: /(?:{_FLAG})\b/i
-ATTRIBUTES.1: /(?:[A-Za-z]\w*+(?:\s*{_VALUE})?+[\s,]*+)++/
+ATTRIBUTES.1: /(?>(?:[A-Za-z]\w*+(?>(?:\s*{_VALUE})?)[\s,]*+)+)/
 BLANK: /[\s,]+/
 %ignore BLANK
 """
@@ -139,7 +139,7 @@ _HEAD = re.compile(
     rf"(?P<verb>[A-Za-z]+)\s+(?:(?:{_FLAG})\s+)?(?P<type>[A-Za-z]+)(?P<opens_name>\s*\()?",
     re.IGNORECASE,
 )
-_ATTRIBUTE = re.compile(rf"([A-Za-z]\w*+)(?:\s*({_VALUE}))?+[\s,]*+")
+_ATTRIBUTE = re.compile(rf"([A-Za-z]\w*+)(?>(?:\s*({_VALUE}))?)[\s,]*+")
 _DUMPED = re.compile(r"(?P<before_name>DEFINE [A-Z]+\(')(?P<name>[\w./%]+)(?='\))")
 _WITH_VALUE = re.compile(r"\s+[A-Za-z]\w*\s*\(")
 _USED = STRUCTURAL_KEYWORDS | (CONVERTED - DISPLAY_ONLY - {"TRIGGER"})

@@ -53,10 +53,10 @@ from clwl_spark.mq.text.encoding import detect_compression, is_binary
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.matches import first_group, first_word
 
-_WORD: Final = r"""(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])++"""
+_WORD: Final = r"""(?>(?:"[^"]*+"|'[^']*+'|[^\s|<>&;"'`)])+)"""
 _CALL: Final = re.compile(
     rf"""\brunmqsc(?:\.exe)?
-    (?P<options>(?:\s++(?:-[cenvx]*[fmuw]\s++{_WORD}|-{_WORD}|\d?(?:<<<|<<-?|<|>[>&]?)\s*+{_WORD}))*+)
+    (?P<options>(?>(?:\s++(?:-[cenvx]*[fmuw]\s++{_WORD}|-{_WORD}|\d?(?:<<<|<<-?|<|>[>&]?)\s*+{_WORD}))*))
     \s++(?P<qmgr>"[^"\s]++"|'[^'\s]++'|[^\s|<>&;"'`)?\#]++)
     (?=\s*+(?:$|[<|&;>"'`)?\#\\]|\d>|-[a-z]\b))""",
     re.VERBOSE,
@@ -67,7 +67,7 @@ _HERE: Final = re.compile(r"""(?<!<)<<-?\s*+['"\\]?(\w+)""")
 _PRINTS: Final = re.compile(r"(?:^|[\s;&(])(?:echo|printf)\s|<<<")
 _ROOT_PROMPT: Final = re.compile(r"^(?:\[[^\]]*+\]|[^\s#]++)#\s")
 _TYPED: Final = re.compile(
-    r"""\brunmqsc(?:\.exe)?(?:\s++(?:-[cenx]*[muw]\s++\S++|-[cex]++))*+(?:\s++[^\s<|-][^\s<|]*+)?\s*+$"""
+    r"""\brunmqsc(?:\.exe)?(?>(?:\s++(?:-[cenx]*[muw]\s++\S++|-[cex]++))*)(?:\s++[^\s<|-][^\s<|]*+)?\s*+$"""
 )
 """A call that reads the terminal and runs what is typed, which -f, -n and -v do not."""
 _MAX_COMMAND_LINES: Final = 200
@@ -292,7 +292,7 @@ _LINE: Final = re.compile(
 )
 _ECHO_REST: Final = re.compile(r"\s+: ?(.*)")
 _COMMAND: Final = re.compile(r"\s*[A-Za-z]+\s+(?:[A-Za-z]+\s*(?:\(|$|[+-]\s*$|\s)|[+-]\s*$)")
-_TERMINATED: Final = re.compile(r"((?:[^;']++|'[^']*+'?+)*+);(.*)", re.DOTALL)
+_TERMINATED: Final = re.compile(r"((?>(?:[^;']++|'[^']*+'?+)*));(.*)", re.DOTALL)
 _URL: Final = re.compile(r"/admin/(?:action/)?qmgr/([\w.%]{1,48})\s*(?:$|[/<|&;>\"'`)?])")
 _OUTPUT: Final = re.compile(r"Copyright IBM|Starting MQSC|^\s*\d+ : ")
 _LOGGED: Final = re.compile(r"\s*\d[^()]{5,40} - Process\(\d+\.\d+\)")

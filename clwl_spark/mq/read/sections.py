@@ -180,7 +180,7 @@ _OTHER_COMMAND: Final = re.compile(
 _KEYWORD: Final = re.compile(r"\b[A-Z][A-Z0-9]++(?=\()")
 _MEANINGFUL: Final = USED - {"QMNAME", "STATUS", "LISTENER", "PORT", "IPADDR", "CONTROL"}
 """Attributes that rows are made of. Those left out are also in the output of other programs."""
-_ENDS_IN_VALUE: Final = re.compile(r'\)(?:\s++[A-Z]++)*+[\s+;|"-]*+$')
+_ENDS_IN_VALUE: Final = re.compile(r'\)(?>(?:\s++[A-Z]++)*)[\s+;|"-]*+$')
 _COMMENT: Final = re.compile(r"\s*+(?:#|//\*|:\s*+\*)")
 _MQ_MESSAGE: Final = re.compile(r"\b(?:AMQ\d{4}|CSQ\w\d{3})|Process\(", re.IGNORECASE)
 _SURROUNDED_COMMAND: Final = "the command has other text around it; put it on a line of its own"

@@ -54,7 +54,7 @@ _SPACES: Final = re.compile("[\u00a0\u2000-\u200a\u202f\u205f\u3000]")
 _SINGLE: Final = "\u2018\u2019\u201a"
 _DOUBLE: Final = "\u201c\u201d\u201e"
 _CURLY: Final = re.compile(f"[{_SINGLE}{_DOUBLE}]")
-_STRAIGHT: Final = r"""(?<!\w)(?:'(?:[^']|'')*+'|"(?:[^"\\]|\\.)*+")(?!\w)"""
+_STRAIGHT: Final = r"""(?<!\w)(?:'(?>(?:[^']|'')*)'|"(?>(?:[^"\\]|\\.)*)")(?!\w)"""
 _VALUE_END: Final = r"(?=\s*+(?:[),\]}#]|$))"
 _QUOTED: Final = rf"""
     (?P<before>(?:^|[(,=:\[{{-])\s*+)

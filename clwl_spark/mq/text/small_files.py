@@ -14,7 +14,7 @@ from clwl_spark.mq.text.encoding import decode, encoding_problem, is_binary
 _NO_FILE: Final = (errno.EINVAL, errno.EISDIR)
 """The errors for a pipe or device, and for a folder."""
 _LONG_DOTTED_KEY: Final = re.compile(
-    rf"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){{{limits.NESTING}}}"""
+    rf"""(?:\.[ \t]*+(?:[\w-]++|"(?>(?:[^"\\\n]|\\.)*)"|'[^'\n]*+')[ \t]*+){{{limits.NESTING}}}"""
 )
 """Checked before parsing, because tomllib needs quadratic time and memory for such a key."""
 
