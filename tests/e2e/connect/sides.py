@@ -34,6 +34,7 @@ OF_ONE_RUN: Final = frozenset(
         "report",
         "router_id",
         "run_id",
+        "reused_from",
         "seconds",
         "snapshot_loaded_at",
         "started_at",

@@ -41,11 +41,12 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session
 from clwl_spark.spark.local import spark_session
-from clwl_spark.tables import CLUSTER_CHANNELS, MESSAGES, QUEUES, SNAPSHOTS
+from clwl_spark.tables import CLUSTER_CHANNELS, IN_LEDGER, MESSAGES, QUEUES, SNAPSHOTS
 from support.kills import pipeline_lakes
 from support.kills.pipeline_lakes import Pipeline
 from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
+from support.lakes.lake_rows import stored_rows
 from support.random_cases.worlds import put_rows
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
@@ -235,12 +236,17 @@ class SharedLake:
                 table.cleanup_metadata()
 
     def maintain(self) -> None:
-        before = {x: (self.table(x).file_uris(), self.rows(x).num_rows) for x in {*SHARED}}
+        files = [file for name in {*SHARED} for file in self.table(name).file_uris()]
+        # The ledger drops the entries of deleted rows, so the tables in it are counted instead.
+        counted = {*SHARED, "runs", "balance_history"} - {"_clwl_ledger"}
+        before = {name: self._count(name) for name in counted}
         keep = timedelta(days=self.chance.choice((1, 7, 30)))
         maintain(self.lake, keep, dry_run=False, on_progress=lambda *_: None)
-        for name, (files, count) in before.items():
-            assert all(Path(x).exists() for x in files), f"live files of {name} were deleted"
-            assert self.rows(name).num_rows == count, name
+        assert [file for file in files if not Path(file).exists()] == [], "live files were deleted"
+        assert {name: self._count(name) for name in counted} == before
+
+    def _count(self, name: str) -> int:
+        return len(stored_rows(self.lake.root, name) if name in IN_LEDGER else self.rows(name))
 
     def repair(self) -> None:
         try:

@@ -130,8 +130,8 @@ def assert_as_on_the_disk(
     found = [x for command, x in zip(commands, said, strict=True) if command in shared]
     for command, one, other in zip(shared, found, wanted, strict=True):
         assert _anywhere(one, place) == _anywhere(other, lake), command
-    # A catalog's views need tables that a folder gets only from `init`, or with their first rows.
-    if "init" in commands or "catalog" not in settings:
+    # A catalog's views need tables that a folder gets only with their first rows.
+    if "ask --create-views" not in commands:
         assert not unmatched_tables(folder / "here" / "tables", folder / "there" / "tables")
     assert_same_rows(folder / "there", folder / "here")
     return dict(zip(commands, said, strict=True))
