@@ -250,7 +250,7 @@ def run(entrance, lake, topology, options, puts, zone, **loading):
         lake.daily(topology, puts, time_zone=zone, **start, **options, **loading)
         return lake.table("hops")
     lake.init(time_zone=zone)
-    lake.ingest(topology, valid_from=CAPTURED, **options)
+    lake.ingest(topology, "captured", valid_from=CAPTURED, **options)
     load = lake.load_frame if hasattr(puts, "columns") else lake.load
     load(puts, **loading)
     lake.route()
