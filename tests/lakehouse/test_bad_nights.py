@@ -1,6 +1,7 @@
 """After any sequence of bad nights, the right files give the counts of a lake that had none."""
 
 import random
+import re
 from collections import Counter
 from contextlib import suppress
 from pathlib import Path
@@ -53,8 +54,17 @@ def run_bad_nights(lake, days, chance):
         chance.shuffle(spoiled)
         while spoiled and (day == days - 1 or chance.random() < 0.3):
             dumps, _ = write_night(spoiled.pop())
-            with suppress(NothingLoadedError):
-                lake.daily(dumps, "records")
+            run_with_corrected_files(lake, dumps)
+
+
+def run_with_corrected_files(lake, dumps):
+    """Without a feed, a file with an edited row is rejected until its first load is taken back."""
+    try:
+        lake.daily(dumps, "records")
+    except NothingLoadedError as error:
+        if remedy := re.search(r"clwl unload (\w+)", str(error)):
+            lake.unload(remedy[1])
+            run_with_corrected_files(lake, dumps)
 
 
 def endings(lake):
