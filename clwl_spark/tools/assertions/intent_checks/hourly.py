@@ -398,10 +398,7 @@ class HourlyCheck:
         """Return whether an hour's messages miss their expected shares by more than rounding."""
         groups = [group for group, _ in shares]
         deviation = sum(group.messages * (group.reaches(target) - share) for group, share in shares)
-        messages = _total(groups)
-        opens = sum(group.messages for group in groups if not group.path.is_bound)
-        is_rounded_whole = opens < messages <= opens * _FEW_MESSAGES
-        size = messages / opens if is_rounded_whole else 1.0
+        opens_at = self._rotations((group for group in groups if not group.path.is_bound), target)
 
         own_turns: Counter[tuple[str, str, str]] = Counter()
         for group in groups:
@@ -409,20 +406,25 @@ class HourlyCheck:
         rounding = variance = 0.0
         # Each queue manager has its own rotation, and all of them can be off the same way.
         for rotation, passing in self._rotations(groups, target).items():
+            # One sender can have handles while another has none, so each has its own size.
+            # Without an open in this hour, its messages follow a handle of an earlier one.
+            opens = opens_at.get(rotation, 1.0)
+            is_rounded_whole = opens < passing <= opens * _FEW_MESSAGES + _NEGLIGIBLE
+            size = passing / opens if is_rounded_whole else 1.0
             expected = sum(route.share * route.reach for route in rotation.routes)
             offsets = [route.reach - expected for route in rotation.routes]
             # An hour can begin and end anywhere in a rotation. With equal weights and single
             # messages, it is whole rotations and one part of another.
             parts = 2 if rotation.is_weighted or is_rounded_whole else 1
-            farthest = passing * (max(offsets) if deviation > 0 else -min(offsets)) / size
-            rounding += min(parts * sum(map(abs, offsets)) / 2, farthest)
+            farthest = passing * (max(offsets) if deviation > 0 else -min(offsets))
+            rounding += min(size * parts * sum(map(abs, offsets)) / 2, farthest)
 
             keys = {route.key for route in rotation.routes}
             turns = sum(self._turns[groups[0].hour, key] for key in keys)
             others = 1 - sum(own_turns[key] for key in keys) / turns if turns else 0
             spread = sum(route.share * (route.reach - expected) ** 2 for route in rotation.routes)
-            variance += passing * opens / messages * spread * max(others, 0)
-        return abs(deviation) > size * (rounding + _DEVIATIONS * sqrt(variance)) + _NEGLIGIBLE
+            variance += size**2 * opens * spread * max(others, 0)
+        return abs(deviation) > rounding + _DEVIATIONS * sqrt(variance) + _NEGLIGIBLE
 
     def _rotations(self, groups: Iterable[_Group], target: Target) -> dict[_Rotation, float]:
         """Return the rotations that some messages pass, with the expected number at each."""

@@ -63,7 +63,7 @@ def failures(tmp_path_factory):
         for host, share in shares.items():
             bounds = f"{share - 0.0002:.2%} and {share + 0.0002:.2%}"
             facts[host] = f"share(E{number}.Q to {host}) between {bounds}"
-    for name, runs in {**SKEWED, "TURNS": []}.items():
+    for name, runs in {**SKEWED, "TURNS": [], "UNEVEN": [(24, None)]}.items():
         channels += [(f"{name}.{qmgr}", name, {}) for qmgr in ("APP", "A", "B")]
         queues += [
             (f"{name}.{host}", f"{name}.{queue}", name, {}) for host in "AB" for queue in "QR"
@@ -72,6 +72,9 @@ def failures(tmp_path_factory):
             puts += [(f"{name}.APP", f"{name}.Q", 0.5, handle)] * count
         facts[name] = f"share({name}.Q to {name}.A) between 45% and 55%"
     puts += [("TURNS.APP", f"TURNS.{'QR'[turn % 2]}", turn / 60, None) for turn in range(48)]
+    for sender in ("UNEVEN.X", "UNEVEN.Y", "UNEVEN.Z"):
+        channels.append((sender, "UNEVEN", {}))
+        puts += [(sender, "UNEVEN.Q", 0.5, 1)] * 8
 
     rows = [
         (
@@ -97,6 +100,11 @@ def failures(tmp_path_factory):
 
 def test_healthy_hours_of_many_senders_gateways_and_weights_pass(failures):
     assert {name: rows for name, rows in failures.items() if "." in name} == {}, SEED
+
+
+@pytest.mark.core
+def test_small_handles_are_rounded_whole_beside_a_sender_of_single_messages(failures):
+    assert "UNEVEN" not in failures
 
 
 @pytest.mark.core
