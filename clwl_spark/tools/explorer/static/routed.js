@@ -35,7 +35,7 @@ export function estimateNotice(now, snapshot) {
   return notice("info", h("p", {}, h("strong", {}, "Estimate: "), `the puts are followed as if all were made under snapshot ${snapshot}.`), back);
 }
 
-export const estimateButton = (label) => h("p.source", {}, h("button.small.wraps", { onclick: () => show({ estimate: "1" }) }, label));
+export const estimateButton = (label) => h("p.source", {}, h("button.small", { onclick: () => show({ estimate: "1" }) }, label));
 
 const resultColumn = column("Result", result, (row) => tag(row.state, result(row)));
 
