@@ -123,6 +123,7 @@ def test_a_job_without_any_puts_reports_its_verdict(job):
     assert escape(done["verdict_text"]) in Path(done["report"]).read_text()
 
 
+@pytest.mark.core
 def test_the_report_of_a_job_shows_its_harm_although_the_cause_is_repaired(job):
     write_day(2, "LATE")
     Path("dump.mqsc").write_text(DUMP.format(day=3, channel="K.QM2").replace("GOOD", "LATE"))
