@@ -13,8 +13,11 @@ from types import SimpleNamespace
 import grpc
 import pytest
 from deltalake import DeltaTable, Field
+from google.protobuf.message import DecodeError
 from pyspark.errors import PySparkException
 from pyspark.sql import SparkSession
+from pyspark.sql.connect import proto
+from pyspark.sql.connect.client import ChannelBuilder
 from pyspark.sql.connect.client.retries import Retrying
 from support.lakes.templates import lake_with
 from support.random_cases.worlds import put_rows
@@ -218,6 +221,30 @@ def test_a_session_from_which_nothing_came_for_long_is_not_forgotten(monkeypatch
         assert kept.count() == 3
         time.sleep(3)
         assert kept.count() == 3
+
+
+@pytest.mark.quick
+def test_no_rows_are_lost_if_grpc_skips_decompression(monkeypatch):
+    # In a rare race, gRPC does this to a query's last batch. The option does it to every message.
+    options = [*ChannelBuilder.GRPC_DEFAULT_OPTIONS, ("grpc.per_message_decompression", 0)]
+    monkeypatch.setattr(ChannelBuilder, "GRPC_DEFAULT_OPTIONS", options)
+    with embedded.embedded_session() as session:
+        assert sorted(session.range(3000).toArrow()["id"].to_pylist()) == list(range(3000))
+
+
+@pytest.mark.quick
+def test_a_query_fails_if_its_last_batch_cannot_be_decoded(monkeypatch):
+    decode = proto.ExecutePlanResponse.FromString
+
+    def corrupting_last(data):
+        is_last = decode(data).arrow_batch.row_count == 1
+        return decode(data[:-1] if is_last else data)
+
+    # Once gRPC has the status OK, it cannot abort the call any more.
+    monkeypatch.setattr("grpc._channel._abort", lambda *_: None)
+    monkeypatch.setattr(proto.ExecutePlanResponse, "FromString", corrupting_last)
+    with embedded.embedded_session() as session, pytest.raises(DecodeError):
+        session.range(0, 1025, 1, 1).toArrow()  # Sail sends 1,024 rows, and then one.
 
 
 @pytest.fixture
