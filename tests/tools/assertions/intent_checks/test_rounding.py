@@ -19,6 +19,8 @@ SKEWED = {
     "MIXED": [(140, 1), (860, None)],
 }
 """Each estate's runs of messages in one hour, with their handle. Two equal hosts share them."""
+EARLIER = {"SHORT": [(7, 1)], "LONG": [(70, 1)]}
+"""The same, with a handle that was opened in the hour before."""
 
 
 def random_estate(chance, name):
@@ -63,7 +65,7 @@ def failures(tmp_path_factory):
         for host, share in shares.items():
             bounds = f"{share - 0.0002:.2%} and {share + 0.0002:.2%}"
             facts[host] = f"share(E{number}.Q to {host}) between {bounds}"
-    for name, runs in {**SKEWED, "TURNS": [], "UNEVEN": [(24, None)]}.items():
+    for name, runs in {**SKEWED, "TURNS": [], "UNEVEN": [(24, None)], **EARLIER}.items():
         channels += [(f"{name}.{qmgr}", name, {}) for qmgr in ("APP", "A", "B")]
         queues += [
             (f"{name}.{host}", f"{name}.{queue}", name, {}) for host in "AB" for queue in "QR"
@@ -72,6 +74,7 @@ def failures(tmp_path_factory):
             puts += [(f"{name}.APP", f"{name}.Q", 0.5, handle)] * count
         facts[name] = f"share({name}.Q to {name}.A) between 45% and 55%"
     puts += [("TURNS.APP", f"TURNS.{'QR'[turn % 2]}", turn / 60, None) for turn in range(48)]
+    puts += [(f"{name}.APP", f"{name}.Q", -0.1, 1) for name in EARLIER]
     for sender in ("UNEVEN.X", "UNEVEN.Y", "UNEVEN.Z"):
         channels.append((sender, "UNEVEN", {}))
         puts += [(sender, "UNEVEN.Q", 0.5, 1)] * 8
@@ -105,6 +108,12 @@ def test_healthy_hours_of_many_senders_gateways_and_weights_pass(failures):
 @pytest.mark.core
 def test_small_handles_are_rounded_whole_beside_a_sender_of_single_messages(failures):
     assert "UNEVEN" not in failures
+
+
+@pytest.mark.core
+def test_a_handle_of_the_hour_before_is_rounded_whole_only_if_few_messages_remain(failures):
+    assert "SHORT" not in failures
+    assert len(failures["LONG"]) == 1
 
 
 @pytest.mark.core
