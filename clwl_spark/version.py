@@ -2,4 +2,4 @@
 
 from typing import Final
 
-__version__: Final = "2.0.0"
+__version__: Final = "3.0.0.dev0"
