@@ -18,6 +18,7 @@ from clwl_spark.mq.vocabulary import SHARED, ChannelType, ObjectType, QmType, Ta
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.comparison import CONTENT
+from clwl_spark.snapshots.own_definitions import with_own_definitions
 from clwl_spark.snapshots.qmgr_rows import is_owners_view
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
 from clwl_spark.snapshots.table_source import (
@@ -362,6 +363,25 @@ class Snapshot(TableSource):
     def clusters(self, qmgr: str) -> set[str]:
         receivers = self.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr])
         return {receiver[c.CLUSTER] for receiver in receivers} - {""}
+
+    def seen_by(self, qmgr: str, table: Table) -> list[Row]:
+        """Return the CLUSRCVRs, queues or topics that a queue manager sees, as routing does.
+
+        Its own objects come first, whether or not they are shared. The others are those in its
+        clusters: from its own DISPLAY output if that shows any, or else from the default view.
+        What it would learn from a full repository at a first open is left out.
+
+        Source: SEMANTICS S2.
+        """
+        owned = self.select(table.name, lambda col: (col(c.QMGR) == qmgr) & is_owners_view(col))
+        own_rows = _one_row_per_object(table, with_own_definitions(table.name, owned).to_pylist())
+
+        clusters = self.clusters(qmgr)
+        visible = self.lookup(table, c.OBSERVER, [qmgr], observer=qmgr)
+        if all(row[c.QMGR] == qmgr for row in visible):
+            visible = self.lookup(table, c.CLUSTER, sorted(clusters), observer=DEFAULT_OBSERVER)
+        others = [row for row in visible if row[c.QMGR] != qmgr and row[c.CLUSTER] in clusters]
+        return own_rows + others
 
     def queue(self, qmgr: str, name: str) -> Row | None:
         if cached := self._group_cache.get((QUEUES.name, qmgr, c.QUEUE), {}).get(name):
