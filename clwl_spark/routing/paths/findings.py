@@ -13,7 +13,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Ending, Fault, Put, StoredCause
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import sum_by
+from clwl_spark.rows import json_list, sum_by, without_keys
 
 MAX_LISTED: Final = 20
 """Evidence and flows that a finding's JSON lists. Its counts cover all of them."""
@@ -157,6 +157,7 @@ class Cause(NamedTuple):
         removed: the file and line are those of the earlier version.
         written: the command at that line, without secrets. Reports quote only this.
         difference: how two versions differ, in words.
+        result: the same without the old values; blank if `difference` has none.
     """
 
     qmgr: str
@@ -166,6 +167,7 @@ class Cause(NamedTuple):
     removed: bool = False
     written: str = ""
     difference: str = ""
+    result: str = ""
 
     @property
     def origin(self) -> "Cause":
@@ -180,6 +182,9 @@ class Cause(NamedTuple):
         """The `file:line` of the MQSC command that causes a finding, as far as it is known."""
         location = f"{self.file}:{self.line}" if self.line else self.file
         return f"{location} (removed)" if location and self.removed else location
+
+    def to_json(self) -> dict[str, Any]:
+        return without_keys(self._asdict(), ["result"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,6 +222,7 @@ class Finding:
         root_causes: the causes under which `hop_endings` stores its messages.
         counted: the flows whose messages count, if others are only diverted or in doubt.
         applications: those that put the routed messages which met it, most affected first.
+        keywords: the attributes, such as MAXDEPTH, whose new values a review questions.
     """
 
     kind: str
@@ -248,6 +254,7 @@ class Finding:
     root_causes: frozenset[StoredCause] = field(default=frozenset(), repr=False)
     counted: tuple[AffectedFlow, ...] = field(default=(), repr=False)
     applications: tuple[str, ...] = ()
+    keywords: tuple[str, ...] = field(default=(), repr=False)
 
     @classmethod
     def of(cls, ending: Ending) -> "Finding":
@@ -405,14 +412,14 @@ class Finding:
             "text": self.summary,
             "qmgr": self.qmgr,
             "object": self.object,
-            "causes": _as_dicts(self.causes),
+            "causes": json_list(self.causes),
             "senders": self.senders,
             "messages": self.messages,
             "counts": self.counts,
             "path": list(self.path),
             "fix": self.fix,
             "confirm": self.confirm,
-            "safe_order": _as_dicts(self.safe_order),
+            "safe_order": json_list(self.safe_order),
             "flows": [flow.put.to_json() for flow in self.flows],
         }
 

@@ -269,6 +269,7 @@ class Obstacle:
         text: what is wrong, with the deciding values.
         confirm: the command that would settle it.
         evidence: the snapshot's rows that show it, each with a description.
+        is_own_rule: a CHLAUTH rule for exactly this channel's name blocks it, or may do so.
     """
 
     answer: ChannelAnswer
@@ -279,6 +280,7 @@ class Obstacle:
     fix: str = field(compare=False)
     confirm: str = field(default="", compare=False)
     evidence: Sequence[tuple[Row, str]] = field(default=(), compare=False)
+    is_own_rule: bool = field(default=False, compare=False)
 
     @property
     def is_gap(self) -> bool:
@@ -347,6 +349,7 @@ class Ending:
         diagnosis: the source of `detail` and `fix`; a function where the lookups are expensive.
         root: the fault of which this is a symptom. `root_causes.at_root` applies it.
         plan: the plan of the put that failed, which shows the definitions that led to `object`.
+        is_retried: the channel is blocked because it retries the put, by its MRRTY and MRTMR.
     """
 
     disposition: Disposition
@@ -363,6 +366,7 @@ class Ending:
     )
     root: Obstacle | None = field(default=None, compare=False, repr=False)
     plan: Row | None = field(default=None, compare=False, repr=False)
+    is_retried: bool = field(default=False, compare=False, repr=False)
 
     @classmethod
     def caused_on(

@@ -38,7 +38,6 @@ XQH_LENGTH: Final = 428
 """Bytes that the transmission header adds to a message."""
 DLH_LENGTH: Final = 172
 _RETRIED: Final = (Reason.PUT_INHIBITED, Reason.Q_FULL)
-_RETRIES: Final = "the channel retries the put"
 _IF_FAST: Final = " (a fast nonpersistent message is discarded instead)"
 _LONG_RETRY_MS: Final = 3_600_000
 """A channel that retries a put for this long is taken to be blocked. MQ's default is 10 s."""
@@ -72,6 +71,7 @@ class Fallback(NamedTuple):
                 queue="",
                 channel=self.retry.channel,
                 consequence=self.retry.explanation,
+                is_retried=True,
             )
         consequence = self.consequence
         if self.disposition == Disposition.BLOCKING:
@@ -82,6 +82,7 @@ class Fallback(NamedTuple):
             queue=self.queue,
             channel=self.channel,
             consequence=consequence,
+            is_retried=False,
         )
 
 
@@ -317,12 +318,13 @@ def _long_retry(network: Network, qmgr: str, channel: str) -> LongRetry | None:
     if not is_known or int(count) * int(pause_ms) < _LONG_RETRY_MS:
         return None
     settings = f"MRRTY({count}) MRTMR({pause_ms})"
-    return LongRetry(channel, f"{_RETRIES} with {settings} before it dead-letters it")
+    explanation = f"the channel retries the put with {settings} before it dead-letters it"
+    return LongRetry(channel, explanation)
 
 
 def as_nonpersistent(network: Network, ending: Ending) -> Ending:
     """Turn "blocks the channel" into "discarded" for a nonpersistent message on a fast channel."""
-    if ending.disposition != Disposition.BLOCKING or ending.consequence.startswith(_RETRIES):
+    if ending.disposition != Disposition.BLOCKING or ending.is_retried:
         return ending
     if _has_normal_speed(network, ending.qmgr, ending.channel):
         return ending

@@ -387,6 +387,7 @@ class NewFaults:
                 self.blame.causes(change),
                 about=(qmgr, name or qmgr),
                 value=setting,
+                keywords=[keyword],
                 fix="raise the limit to that of the earlier path",
                 confirm=f"{commands.display(kind.upper(), name or None, 'ALL')} on {qmgr}",
             )

@@ -121,7 +121,7 @@ class Review:
             "verdict_text": self.assessment.summary,
             "failed": self.failed,
             "findings": [finding.to_change_json() for finding in self.concerns],
-            "changes": [cause._asdict() for cause in self.changes],
+            "changes": [cause.to_json() for cause in self.changes],
             "flows_compared": len(self.flows),
             "flows_changed": self.flows_changed,
             "old_problems": self.old_problems,

@@ -248,9 +248,8 @@ def _one_line_each(concerns: Sequence[Finding], mentioned: set[Cause]) -> list[s
         if only_repeats_commands and concern.verdict == Verdict.OK:
             repeats.append(concern.summary)
         elif concern.flows and concern.causes:
-            first, *others = _cause_lines(new or concern.causes)
-            # Drop the old value from a text such as "X has NEW instead of OLD".
-            change, _, _ = first.partition(" instead of ")
+            first, *others = distinct_causes(new or concern.causes)
+            change = _cause_line(first._replace(difference=first.result or first.difference))
             lines.append(f"{change}{and_more(len(others))} ({counted(len(concern.flows), 'flow')})")
         elif concern.causes and concern.causes[0].file:
             lines.append(f"{concern.causes[0].location}: {concern.summary}")

@@ -109,6 +109,7 @@ class _Doubt(NamedTuple):
     causes: Sequence[Cause]
     value: str
     is_removal: bool = False
+    keywords: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
@@ -820,6 +821,7 @@ def _doubt_finding(group: Sequence[_Doubt]) -> Finding:
         fix=f"see what depends on it with {check}",
         about=(only_name(qmgrs), first.name),
         value=" ".join(values),
+        keywords=first.keywords,
         confirm=check,
     )
 
@@ -839,7 +841,7 @@ def _attribute_doubts(
             (declaration.confirm for declaration in risky.values() if declaration.confirm), confirm
         )
         what = f"{values} for {edit.name}" if edit.name else values
-        yield _Doubt(edit.key, what, dangers, confirm, [edit.cause], values)
+        yield _Doubt(edit.key, what, dangers, confirm, [edit.cause], values, keywords=tuple(risky))
 
 
 def _exclusive_xmitq_doubts(edit: Edit) -> Iterator[_Doubt]:

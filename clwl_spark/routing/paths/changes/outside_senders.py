@@ -84,8 +84,7 @@ def _added_obstacles(before: Network, after: Network, connection: Connection) ->
 
 def _is_expected(obstacle: Obstacle, *, is_new_channel: bool) -> bool:
     """Return whether a channel is only idle, lacks its partner's files, or is created closed."""
-    is_blocked_by_own_rule = obstacle.text.startswith(f"CHLAUTH rule {obstacle.object} ")
-    is_created_closed = is_new_channel and is_blocked_by_own_rule
+    is_created_closed = is_new_channel and obstacle.is_own_rule
     return is_created_closed or obstacle.is_gap or obstacle.cause == "CHANNEL_DOWN"
 
 

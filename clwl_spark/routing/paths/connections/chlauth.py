@@ -47,6 +47,7 @@ class _Rule:
         user: the user that the channel then runs as.
         password_check: its CHCKCLNT.
         row: its definition; empty for the stand-in that applies if no rule matches.
+        profile: the channel name, or generic name, for which it is set.
     """
 
     conditions: tuple[tuple[str, str], ...] = ()
@@ -54,6 +55,7 @@ class _Rule:
     user: str = ""
     password_check: str = ""
     row: Row = field(default_factory=dict, compare=False)
+    profile: str = field(default="", compare=False)
 
 
 class _RuleDefinition(NamedTuple):
@@ -173,6 +175,7 @@ def _build_rule(
         user=user,
         password_check=attributes.get("CHCKCLNT", ""),
         row=definition.row,
+        profile=definition.profile,
     )
 
 
@@ -300,7 +303,8 @@ def _blocked_obstacle(
 
     answer = ChannelAnswer.NO if is_certain else ChannelAnswer.UNKNOWN
     evidence = ((rule.row, f"CHLAUTH rule {name}"),)
-    return Obstacle(answer, "CHLAUTH", qmgr, channel, text, fix, confirm, evidence)
+    is_own_rule = rule.profile == channel
+    return Obstacle(answer, "CHLAUTH", qmgr, channel, text, fix, confirm, evidence, is_own_rule)
 
 
 def _unseen_rule_doubts(network: Network, qmgr: str) -> Iterator[Obstacle]:

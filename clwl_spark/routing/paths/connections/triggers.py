@@ -17,12 +17,16 @@ _CHANNEL_INITQ: Final = "SYSTEM.CHANNEL.INITQ"
 
 
 class TriggerFault(NamedTuple):
-    """Why a trigger does not start a channel, or may not, and the command that corrects it."""
+    """Why a trigger does not start a channel, or may not, and the command that corrects it.
+
+    `is_in_process` means that the queue's PROCESS is at fault, so the fix clears that attribute.
+    """
 
     text: str
     fix: str = ""
     is_certain: bool = True
     is_misnamed: bool = False
+    is_in_process: bool = False
 
 
 def trigger_fault(network: Network, qmgr: str, xmitq: str, channel: str) -> TriggerFault | None:
@@ -72,8 +76,8 @@ class _Trigger:
         for keyword, kind in (("INITQ", "queue"), ("PROCESS", "process")):
             name = self.attribute(keyword)
             if name and exists(self.network, self.qmgr, kind, name) is False:
-                setting = commands.parameter(keyword, name)
-                yield TriggerFault(f"has {setting}, which is not defined", is_misnamed=True)
+                text = f"has {commands.parameter(keyword, name)}, which is not defined"
+                yield TriggerFault(text, is_misnamed=True, is_in_process=kind == "process")
         yield from self._other_channel_faults()
 
     def _other_channel_faults(self) -> Iterator[TriggerFault]:
@@ -86,13 +90,15 @@ class _Trigger:
         # If neither names a channel, the channel initiator looks for one that serves the queue.
         if named and named != self.channel:
             serves_same_queue = self.network.channel(self.qmgr, named).get(c.XMITQ) == self.xmitq
-            yield TriggerFault(f"has {setting}", is_misnamed=not serves_same_queue)
+            yield TriggerFault(
+                f"has {setting}", is_misnamed=not serves_same_queue, is_in_process=bool(process)
+            )
 
     def doubts(self) -> Iterator[TriggerFault]:
         doubt = partial(TriggerFault, is_certain=False)
         process = self.naming_process
         if process and self.network.is_secret(self.qmgr, "process", process, "USERDATA"):
-            yield doubt(f"has PROCESS({process}), whose USERDATA is not stored")
+            yield doubt(f"has PROCESS({process}), whose USERDATA is not stored", is_in_process=True)
         initq = self.attribute("INITQ")
         if initq and initq != _CHANNEL_INITQ:
             yield doubt(f"has INITQ({initq}), which needs a channel initiator of its own")
@@ -104,7 +110,7 @@ class _Trigger:
     def fix(self, problem: TriggerFault) -> str:
         settings = {"TRIGTYPE": "FIRST", "INITQ": _CHANNEL_INITQ, "TRIGDATA": self.channel}
         settings |= disposition(self.network.queue(self.qmgr, self.xmitq))
-        if "PROCESS(" in problem.text:
+        if problem.is_in_process:
             settings["PROCESS"] = ""
         priority = 0 if self.has_priority_threshold else None
         command = commands.command(

@@ -179,13 +179,21 @@ class Edit:
             # No command is known, so cite the file and line that the object was read from.
             file, line, _ = evidence_in({c.SOURCE: self.sides[-1].source}, "")[0]
             cause = Cause(self.qmgr, "", file, line, self.new is None)
-        return cause._replace(command=self._as_command(), difference=self._as_clause())
+        return cause._replace(
+            command=self._as_command(), difference=self._as_clause(), result=self._new_values()
+        )
 
     @property
     def _label(self) -> str:
         """The object as MQSC names it, such as `QLOCAL(ORDERS)`."""
         word = self.sides[-1].subtype if self.kind == "queue" else self.kind.upper()
         return commands.parameter(word, self.name) if self.name else word
+
+    def _new_values(self) -> str:
+        """Describe an altered object, as in `QLOCAL(ORDERS) has PUT(DISABLED)`; else return ""."""
+        if self.kind in ("suspension", CHLAUTH) or not (self.new and self.is_altered):
+            return ""
+        return f"{self._label} has {' '.join(map(self.new.text, self.keywords))}"
 
     def _as_clause(self) -> str:
         """Describe an object's change in words, such as `QLOCAL(ORDERS) is no longer defined`."""
@@ -199,9 +207,8 @@ class Edit:
         if new is None:
             return f"{self._label} is no longer {'listed' if self.is_status else 'defined'}"
         if old and self.is_altered:
-            now = " ".join(map(new.text, self.keywords))
             was = " ".join(map(old.text, self.keywords))
-            return f"{self._label} has {now} instead of {was}"
+            return f"{self._new_values()} instead of {was}"
         values = " ".join(map(new.text, among(self.interpreted, new.values)))
         return f"{self._label} is new, with {values}" if values else f"{self._label} is new"
 

@@ -54,6 +54,7 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
     safe_order: Iterable[Cause] = (),
     value: str = "",
     fault: Fault | None = None,
+    keywords: Iterable[str] = (),
 ) -> Finding:
     """Build one finding of `clwl review`, with an impact that follows from its verdict and kind.
 
@@ -75,4 +76,5 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
         path=tuple(path),
         safe_order=tuple(safe_order),
         fault=(fault or Fault(kind.replace("_", "-"), *about)).with_values(value),
+        keywords=tuple(keywords),
     )

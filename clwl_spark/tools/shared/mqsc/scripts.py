@@ -79,6 +79,11 @@ _REACHED_BY: Final = {
 _INITIAL: Final = {"USAGE": "NORMAL", "CLROUTE": "DIRECT", "SUBSCOPE": "ALL", "WSCHEMA": "TOPIC"}
 
 
+def _no_such(kind: str) -> str:
+    """Return why a command such as STOP or CLEAR fails for an object that is not defined."""
+    return f"there is no such {kind}"
+
+
 @dataclass(frozen=True, slots=True)
 class _Object:
     """An object's type, which can be blank, and the attributes that are known, without quotes."""
@@ -193,9 +198,7 @@ class Interpreter:
         # kind in upper case, such as SERVICE, is one that snapshots do not store.
         if command.verb == "SET" or not name or kind.isupper() or self._may_exist(qmgr, kind, name):
             return ""
-        return (
-            f"{qmgr} is not in cluster {name}" if kind == "cluster" else f"there is no such {kind}"
-        )
+        return f"{qmgr} is not in cluster {name}" if kind == "cluster" else _no_such(kind)
 
     def _may_be_implied(self, qmgr: str, kind: str, name: str) -> bool:
         """Return whether earlier commands may have created a channel or a cluster membership.
@@ -978,7 +981,8 @@ def _rejection_findings(
                 for other in ran
             )
         deletes = why == MISSING and statement.action.startswith("DEL")
-        stops_or_clears = why.startswith("there is no") and statement.verb != "START"
+        kind, _ = named_object(statement)
+        stops_or_clears = why == _no_such(kind) and statement.verb != "START"
         return (deletes or stops_or_clears) and statement.key in defined
 
     for statement, why in failures.items():
