@@ -1,9 +1,8 @@
 """The captures of a lake, as the coverage of definitions and of status reads them."""
 
-from bisect import bisect_left
 from collections.abc import Sequence
-from datetime import datetime, timedelta
-from itertools import pairwise, zip_longest
+from datetime import datetime
+from itertools import zip_longest
 from operator import itemgetter
 from typing import NamedTuple, cast
 
@@ -48,26 +47,6 @@ def captured_tables(lake: Lake, tables: Sequence[str]) -> dict[str, list[Row]]:
     """Return some tables' rows of `table_captures`, by snapshot. Only tables have any."""
     rows = lake.in_memory(TABLE_CAPTURES.name, c.TABLE, tables).to_pylist()
     return group_by(rows, itemgetter(c.SNAPSHOT_ID))
-
-
-def pauses_between(times: Sequence[datetime]) -> list[timedelta]:
-    return [later - earlier for earlier, later in pairwise(times)]
-
-
-def missed_export(times: Sequence[datetime], others: Sequence[datetime]) -> datetime | None:
-    """Return when the export after some `times` was due, if another table's has come without it.
-
-    The two must have come in pairs so far, however far apart their stamps are. A weekend or a
-    holiday pauses both tables, so it cannot explain that only one is missing.
-    """
-    # Within this time, no export can be paired with two of the other table.
-    reach = min(pauses_between(times)) / 2
-    first = bisect_left(others, times[0] - reach)
-    *paired, following = others[first : first + len(times) + 1] or [times[0]]
-    delays = [own - other for own, other in zip(times, paired, strict=False)]
-    if len(paired) < len(times) or max(map(abs, delays)) > reach or following - times[-1] <= reach:
-        return None
-    return following + max(*delays, timedelta())
 
 
 def newest_put(lake: Lake) -> datetime | None:

@@ -6,9 +6,9 @@ They cover from their own capture until the next. Dumps, tables and DataFrames a
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime, timedelta
-from itertools import pairwise
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime
+from functools import cache
 from operator import itemgetter
 from typing import Final
 
@@ -21,30 +21,42 @@ from clwl_spark.lakehouse.counts.quarantined import quarantined_periods
 from clwl_spark.lakehouse.coverage.captures import (
     Capture,
     captured_tables,
-    missed_export,
     newest_put,
-    pauses_between,
     valid_captures,
+)
+from clwl_spark.lakehouse.coverage.pauses import (
+    RECENT,
+    Deliveries,
+    as_times,
+    overdue_pauses,
+    rounds_of,
 )
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.lakehouse.ingest.archive_index import read_skipped_captures
 from clwl_spark.lakehouse.ingest.table_states import DEFINITION_TABLES, Absence
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.stored_snapshots.capture_log import GAPS, CaptureState, QmgrCapture
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.rows import Row
+from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_history import content_digest
-from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, SNAPSHOTS
+from clwl_spark.spark.frames import has_row
+from clwl_spark.tables import CAPTURE_LOG, INGEST_REJECTS, MESSAGES, QUEUES, SNAPSHOTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 
 _ALL_QMGRS: Final = ""
-_RECENT_EXPORTS: Final = 8
-"""How many of the newest exports show how often exports come."""
-_EXPORTS_OF_A_ROUTINE: Final = 3
-"""It takes this many exports to show that they come on a schedule."""
+_QMGRS: Final = "qmgrs"
+_REMEDY_OF_PAUSES: Final = (
+    "Supply the missing exports and run the job again. If such a pause is normal, state the "
+    "longest one in the setting max_dump_age"
+)
 _IS_GAP: Final = pc.field("state").isin([state.value for state in GAPS])
+
+Exports = dict[datetime, Row]
+"""By time, the first snapshot that has an export, and the export's queue managers."""
 
 
 def definition_periods(context: Context) -> Iterator[SourcePeriod]:
@@ -163,94 +175,97 @@ def _disputed_captures(lake: Lake, captures: Sequence[Capture]) -> Iterator[Sour
 def _stopped_exports(
     context: Context, log: pa.Table, captures: Sequence[Capture]
 ) -> Iterator[SourcePeriod]:
-    """Yield a hole if dumps or a table used to come on a schedule, and the next export is overdue.
+    """Yield a hole wherever dumps or a table came on a schedule, and puts lack an overdue export.
 
-    It is overdue once the lake has a put from after the time when it was due. A table is due at
-    once if the others were exported without it.
+    A table is due at once if the others were exported without it.
     """
     lake = context.lake
     last_put = newest_put(lake)
-    if not last_put:
-        return
-    all_exports = table_exports(lake, captures) or {"": _dump_exports(log, captures)}
+    all_exports = table_exports(lake, captures) or _dump_exports(log, captures)
+    is_same = _comparison_of_definitions(lake)
     for table, exports in all_exports.items():
-        times = sorted(exports)[-_RECENT_EXPORTS:]
-        if len(times) < _EXPORTS_OF_A_ROUTINE:
-            continue
-        pauses = pauses_between(times)
-        due = times[-1] + max(context.settings.max_dump_age, 2 * max(pauses))
-        due = min([due, *_exports_without(times, exports, all_exports)])
-        snapshot_ids = [exports[time][c.SNAPSHOT_ID] for time in times]
-        if last_put <= due or not _is_routine(lake, snapshot_ids, pauses):
-            continue
-        last = format_timestamp(times[-1], "seconds")
-        reason = f"table '{table}' has no time after" if table else "no dump has come since"
-        remedy = "Repair the export and run the job again, or raise the setting max_dump_age"
-        hole = Hole(HoleKind.CAPTURES_STOPPED, f"{reason} {last}", remedy, table)
-        yield _period(_ALL_QMGRS, due, None, hole)
+        deliveries = _deliveries_of(exports, all_exports.values(), is_same, context.settings)
+        for overdue in overdue_pauses(deliveries, context.settings, last_put):
+            # A site that closes for a week has neither exports nor puts.
+            times = TimeRanges.during(overdue.span)
+            if deliveries.is_on_schedule(overdue.position) and has_row(
+                lake.read_times(MESSAGES.name, times)
+            ):
+                last = format_timestamp(overdue.last, "seconds")
+                what = f"exports of table '{table}'" if table else "dumps"
+                reason = f"the {what} stop after {last}"
+                hole = Hole(HoleKind.CAPTURES_STOPPED, reason, _REMEDY_OF_PAUSES, table)
+                yield _period(_ALL_QMGRS, overdue.since, overdue.until, hole)
 
 
-def _exports_without(
-    times: Sequence[datetime],
-    exports: Mapping[datetime, Row],
-    all_exports: Mapping[str, Mapping[datetime, Row]],
-) -> Iterator[datetime]:
-    """Yield when the table with these `exports` was due, for each other that came without it."""
-    for others in all_exports.values():
-        if due := missed_export(times, sorted(others)):
-            missed = others[max(time for time in others if time <= due)]
-            # Queue managers can be exported in turn, and some have no rows in this table.
-            if _qmgrs_of(missed) & _qmgrs_of(exports[times[-1]]):
-                yield due
+def _deliveries_of(
+    exports: Exports,
+    all_exports: Iterable[Exports],
+    is_same: Callable[[str, str], bool],
+    settings: Settings,
+) -> Deliveries:
+    times = sorted(exports)
+
+    def repeats(position: int) -> bool:
+        earlier, later = exports[times[position - 1]], exports[times[position]]
+        return is_same(earlier[c.SNAPSHOT_ID], later[c.SNAPSHOT_ID])
+
+    # Queue managers can be exported in turn, and some have no rows in this table.
+    qmgrs = exports[times[-1]][_QMGRS]
+    peers = rounds_of(
+        as_times(sorted(time for time, export in others.items() if export[_QMGRS] & qmgrs))
+        for others in all_exports
+    )
+    return Deliveries(
+        as_times(times), settings.max_dump_age, repeats, peers=[peers], learned_after=RECENT
+    )
 
 
-def _qmgrs_of(export: Row) -> set[str]:
-    return set(json.loads(export["parts"] or "{}"))
+def _comparison_of_definitions(lake: Lake) -> Callable[[str, str], bool]:
+    """Return a function that tells whether two snapshots have the same definitions."""
+
+    @cache
+    def digest(table: str, snapshot_id: str) -> str:
+        rows = lake.in_memory(table, c.SNAPSHOT_ID, [snapshot_id])
+        return content_digest(rows.drop_columns(c.SNAPSHOT_ID))
+
+    # Most changes are to queues, so the other tables of snapshots that differ are rarely read.
+    tables = (QUEUES.name, *DEFINITION_TABLES)
+    return lambda old, new: all(digest(table, old) == digest(table, new) for table in tables)
 
 
-def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[datetime, Row]:
-    """Return the first snapshot of each set of dumps, by the time of its newest dump."""
+def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[str, Exports]:
+    """Return the sets of dumps as the exports of a blank table, each at its newest dump's time."""
     # `has_footer` is null for definitions that are not from a dump.
     dumps = log.filter(pc.field("has_footer").is_valid() & pc.field("captured_at").is_valid())
     newest = dumps.group_by("position").aggregate([("captured_at", "max")]).sort_by("position")
     rows = newest.to_pylist()
     if not rows or rows[-1]["position"] != len(captures) - 1:
         return {}  # The configuration does not come as dumps, or no longer does.
-    return {
-        row["captured_at_max"]: {c.SNAPSHOT_ID: captures[row["position"]].snapshot_id}
+    exports = {
+        row["captured_at_max"]: {
+            c.SNAPSHOT_ID: captures[row["position"]].snapshot_id,
+            _QMGRS: set(),
+        }
         for row in reversed(rows)
     }
+    return {"": exports}
 
 
-def table_exports(lake: Lake, captures: Sequence[Capture]) -> dict[str, dict[datetime, Row]]:
-    """Return each export's first row of `table_captures`, for the tables that can stop."""
+def table_exports(lake: Lake, captures: Sequence[Capture]) -> dict[str, Exports]:
+    """Return the exports of each table of definitions that can stop."""
     rows_by_snapshot = captured_tables(lake, DEFINITION_TABLES)
     if captures[-1].snapshot_id not in rows_by_snapshot:
         return {}
-    exports: dict[str, dict[datetime, Row]] = defaultdict(dict)
+    exports: dict[str, Exports] = defaultdict(dict)
     for capture in captures:
         rows = sorted(rows_by_snapshot.get(capture.snapshot_id, ()), key=itemgetter("captured_at"))
         for table, row in {row[c.TABLE]: row for row in rows}.items():
             # A table without a time column shows no schedule. An empty one has no row that could
             # show a newer time, and neither has an unchanged history with an end column.
-            if row["fingerprint"] and row["parts"] != "{}" and row["absence"] != Absence.DELETED:
-                exports[table].setdefault(row["captured_at"], row)
-            else:
-                exports[table].clear()
+            if not row["fingerprint"] or row["parts"] == "{}" or row["absence"] == Absence.DELETED:
+                exports.pop(table, None)
+            elif row["captured_at"] not in exports[table]:
+                qmgrs = set(json.loads(row["parts"] or "{}"))
+                exports[table][row["captured_at"]] = row | {_QMGRS: qmgrs}
     return exports
-
-
-def _is_routine(lake: Lake, snapshot_ids: Sequence[str], pauses: Sequence[timedelta]) -> bool:
-    """Return whether exports come on a schedule, and not only when the configuration changes.
-
-    That is so if all recent ones are about evenly spaced, or if one merely repeats the one before.
-    """
-    if len(snapshot_ids) == _RECENT_EXPORTS and max(pauses) <= 2 * min(pauses):
-        return True
-    digests: dict[str, list[str]] = {name: [] for name in snapshot_ids}
-    for table in DEFINITION_TABLES:
-        rows = lake.in_memory(table, c.SNAPSHOT_ID, snapshot_ids)
-        for name, by_table in digests.items():
-            own_rows = rows.filter(pc.field(c.SNAPSHOT_ID) == name).drop_columns(c.SNAPSHOT_ID)
-            by_table.append(content_digest(own_rows))
-    return any(earlier == later for earlier, later in pairwise(digests.values()))

@@ -1,10 +1,12 @@
 """A period that a source covers, or a hole that it leaves."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
+from itertools import chain
 
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.rows import Row
 from clwl_spark.time_options import TimeSpan
 
@@ -53,6 +55,7 @@ class SourcePeriod:
     Attributes:
         source: the name of a feed or a queue manager; blank = all sources of this kind.
         until: the exclusive end; None = it has not ended.
+        channel: the only channel that a hole in a sender's status concerns; blank = all.
     """
 
     kind: SourceKind
@@ -60,10 +63,20 @@ class SourcePeriod:
     since: datetime
     until: datetime | None
     hole: Hole | None = None
+    channel: str = ""
 
     @property
     def span(self) -> TimeSpan:
         return TimeSpan(self.since, self.until)
+
+    @property
+    def times(self) -> TimeRanges:
+        return TimeRanges.during(self.span)
+
+    def within(self, times: TimeRanges) -> Iterator["SourcePeriod"]:
+        """Yield the parts of the period that lie in some times."""
+        for span in (self.times & times).spans():
+            yield replace(self, since=span.since or self.since, until=span.until)
 
     def to_row(self) -> Row:
         """Return the period as a row of the view `coverage`."""
@@ -82,6 +95,10 @@ class SourcePeriod:
         return self.to_row() | self.span.to_json()
 
 
+def times_of(periods: Iterable[SourcePeriod]) -> TimeRanges:
+    return TimeRanges.of(chain.from_iterable(period.times.ranges for period in periods))
+
+
 def join_periods(periods: Iterable[SourcePeriod]) -> list[SourcePeriod]:
     """Sort periods by source and time, and join those that continue each other.
 
@@ -91,7 +108,7 @@ def join_periods(periods: Iterable[SourcePeriod]) -> list[SourcePeriod]:
     last_by_state: dict[object, int] = {}
     for period in sorted(periods, key=lambda period: (period.kind, period.source, period.since)):
         cause = period.hole and (period.hole.kind, period.hole.subject)
-        state = (period.kind, period.source, cause)
+        state = (period.kind, period.source, period.channel, cause)
         position = last_by_state.get(state)
         if position is not None and joined[position].until == period.since:
             joined[position] = replace(period, since=joined[position].since)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Annotated, Final
 
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, model_validator
 
 from clwl_spark.lakehouse.context import Context
 
@@ -19,10 +19,20 @@ _PROPERTY: Final = "schedule@"
 class _Schedule(BaseModel):
     """Some of the `Settings`, as the lake stores them."""
 
-    max_dump_age: timedelta
+    max_dump_age: timedelta | None
+    max_status_age: timedelta | None
     max_dump_lag: timedelta
     status_lists_only_trouble: bool
     volume_quiet_days: tuple[Annotated[date | str, Field(union_mode="left_to_right")], ...]
+
+    @model_validator(mode="before")
+    @classmethod
+    def _from_release_2(cls, stored: object) -> object:
+        """Release 2.0 stored its default for `max_dump_age` as if the user had stated it."""
+        if not isinstance(stored, dict) or "max_status_age" in stored:
+            return stored
+        stated = {"P3D": None}.get(stored["max_dump_age"], stored["max_dump_age"])
+        return stored | {"max_dump_age": stated, "max_status_age": None}
 
 
 def store_schedule(context: Context, feed: str = "") -> None:

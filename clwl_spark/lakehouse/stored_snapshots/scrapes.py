@@ -3,9 +3,7 @@
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime
-from itertools import groupby
-from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import pyarrow as pa
@@ -14,7 +12,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.traffic.events import Origin
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, TIER_OF_WAITING
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import STATUS_EVENTS
@@ -42,61 +40,53 @@ class ScrapeTimes(Sequence[datetime]):
         return from_epoch_micros(int(self.micros[position]))
 
 
+class Listings(NamedTuple):
+    """The times of the scrapes that list a channel, in order, and whether each shows it down."""
+
+    times: NDArray[np.int64]
+    is_down: NDArray[np.bool_]
+
+
+def _stored_scrapes(lake: Lake, *names: str) -> pa.Table:
+    rows = lake.in_memory(STATUS_EVENTS.name, ORIGIN, [Origin.SCRAPE.value], names=names)
+    # Release 2.0 also stored a row without a channel for each scrape.
+    return rows.filter(pc.field(c.CHANNEL) != "")
+
+
 def scrape_times(lake: Lake) -> dict[str, ScrapeTimes]:
-    """Return the times of each queue manager's stored scrapes."""
-    # Each scrape has one row without a channel.
-    rows = lake.in_memory(STATUS_EVENTS.name, c.CHANNEL, [""], names=[c.QMGR, AT, ORIGIN])
-    by_qmgr = rows.filter(IS_SCRAPE).group_by(c.QMGR).aggregate([(AT, "list")])
+    """Return the times of each queue manager's stored scrapes that list a sending channel."""
+    rows = _stored_scrapes(lake, c.QMGR, c.CHANNEL, AT)
+    by_qmgr = rows.group_by(c.QMGR).aggregate([(AT, "list")])
     return {
         qmgr.as_py(): ScrapeTimes(np.unique(times.values.cast(pa.int64())))
         for qmgr, times in zip(by_qmgr[c.QMGR], by_qmgr[f"{AT}_list"], strict=True)
     }
 
 
+def channel_listings(lake: Lake) -> dict[str, dict[str, Listings]]:
+    """Return when each sending channel was scraped, by queue manager and channel."""
+    rows = _stored_scrapes(lake, c.QMGR, c.CHANNEL, AT, c.STATUS)
+    times = _micros(rows)
+    is_down = np.asarray(pc.is_in(rows[c.STATUS], pa.array(_DOWN)))
+    numbered = rows.append_column("row", pa.array(np.arange(len(times))))
+    groups = numbered.group_by([c.QMGR, c.CHANNEL]).aggregate([("row", "list")])
+    listings: dict[str, dict[str, Listings]] = defaultdict(dict)
+    keys = column_tuples(groups, c.QMGR, c.CHANNEL)
+    for (qmgr, channel), numbers in zip(keys, groups["row_list"], strict=True):
+        own = np.asarray(numbers.values)
+        distinct, first = np.unique(times[own], return_index=True)
+        listings[qmgr][channel] = Listings(distinct, is_down[own[first]])
+    return listings
+
+
 def scraped_statuses(events: pa.Table) -> pa.Table:
     """Return each sender's status in each scrape, from the rows of `status_events`.
 
-    A status such as BINDING is left out, because a channel that is retrying has it too. A sender
-    that was down, and is missing from the next scrape, has become inactive.
+    A status such as BINDING is left out, because a channel that is retrying has it too. A scrape
+    that lacks a channel shows nothing about it, because the exporter may not monitor it.
     """
-    scrapes = events.filter(IS_SCRAPE)
-    is_sender = pc.field(c.CHANNEL) != ""
-    settled = scrapes.filter(is_sender & pc.field(c.STATUS).isin([*_DOWN, *_WORKING]))
-
-    # Only the channels that were ever down have to be followed from scrape to scrape.
-    down = scrapes.filter(pc.field(c.STATUS).isin(_DOWN))
-    followed = scrapes.filter(
-        pc.field(c.QMGR).isin(pc.unique(down[c.QMGR]))
-        & (~is_sender | pc.field(c.CHANNEL).isin(pc.unique(down[c.CHANNEL])))
-    )
-    rows = _near_trouble(followed).sort_by([(c.QMGR, "ascending"), (AT, "ascending")]).to_pylist()
-    outages: dict[str, dict[str, Row]] = defaultdict(dict)
-    ended = []
-    for (qmgr, time), group in groupby(rows, itemgetter(c.QMGR, AT)):
-        scrape = {row[c.CHANNEL]: row for row in group}
-        end = {AT: time, c.STATUS: DEFAULT_STATUS, c.SOURCE: next(iter(scrape.values()))[c.SOURCE]}
-        ended += [row | end for channel, row in outages[qmgr].items() if channel not in scrape]
-        outages[qmgr] = {
-            channel: row
-            for channel, row in scrape.items()
-            if row[c.STATUS] in _DOWN
-            or (channel in outages[qmgr] and row[c.STATUS] not in _WORKING)
-        }
-    return pa.concat_tables([settled, pa.Table.from_pylist(ended, scrapes.schema)])
-
-
-def _near_trouble(scrapes: pa.Table) -> pa.Table:
-    """Return the scrapes in which a channel does not work, and the next of the same sender."""
-    is_trouble = (pc.field(c.CHANNEL) != "") & ~pc.field(c.STATUS).isin(_WORKING)
-    parts = [scrapes.slice(0, 0)]
-    for qmgr in pc.unique(scrapes[c.QMGR]).to_pylist():
-        own = scrapes.filter(pc.field(c.QMGR) == qmgr)
-        times = _micros(own)
-        distinct = np.unique(times)
-        is_troubled = np.isin(distinct, _micros(own.filter(is_trouble)))
-        needed = distinct[is_troubled | np.roll(is_troubled, 1)]
-        parts.append(own.filter(np.isin(times, needed)))
-    return pa.concat_tables(parts)
+    is_settled = pc.field(c.STATUS).isin([*_DOWN, *_WORKING])
+    return events.filter(IS_SCRAPE & (pc.field(c.CHANNEL) != "") & is_settled)
 
 
 def _micros(rows: pa.Table) -> NDArray[np.int64]:

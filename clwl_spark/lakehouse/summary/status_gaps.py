@@ -12,9 +12,10 @@ from clwl_spark.lakehouse.coverage.periods import HoleKind
 from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.tables import HOPS
+from clwl_spark.tables import CHANNEL_STATUS, HOPS, MESSAGE_CHANNEL_STATUS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import DELAYED_UNTIL
 from clwl_spark.tables.counts import BUCKET, LAST_PUT, WEIGHT
@@ -23,6 +24,8 @@ from clwl_spark.tables.timestamps import LAST, from_epoch_micros, to_epoch_micro
 from clwl_spark.time_options import TimeSpan
 
 _HOLE: Final = "hole"
+_TABLE: Final = "status_table"
+_HOP_NAME: Final = "hop_name"
 
 
 def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -41,25 +44,38 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
     ]
     if not (holes and inquiry.lake.exists(HOPS.name)):
         return
+    # A hop names only the transmission queue of a channel outside clusters.
+    channels = list({period.channel for period, _ in holes})
+    names = [c.QMGR, c.CHANNEL, c.XMITQ]
+    defined = inquiry.lake.in_memory(MESSAGE_CHANNELS.name, c.CHANNEL, channels, names=names)
+    xmitqs = {(qmgr, channel): xmitq for qmgr, channel, xmitq in column_tuples(defined, *names)}
     rows = [
         {
             _HOLE: number,
             AT_QMGR: period.source,
+            _TABLE: hole.subject,
+            _HOP_NAME: xmitqs.get((period.source, period.channel)) or period.channel,
             "since": to_epoch_micros(period.since),
             "until": micros_or(period.until, LAST),
         }
-        for number, (period, _) in enumerate(holes)
+        for number, (period, hole) in enumerate(holes)
     ]
     periods = frame_from_arrow(inquiry.lake.spark, pa.Table.from_pylist(rows))
 
     # A row stands for WEIGHT messages, which were put from `put_time` to LAST_PUT. DELAYED_UNTIL is
     # when the hop took place if they have waited.
     hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
-    sent = hops.where(F.col(HAPPENS) & (F.col(c.CHANNEL) != ""))
+    is_in_cluster = F.col(c.CHANNEL) != ""
+    hop_name = F.when(is_in_cluster, F.col(c.CHANNEL)).otherwise(F.col(c.XMITQ))
+    table = F.when(is_in_cluster, CHANNEL_STATUS.name).otherwise(MESSAGE_CHANNEL_STATUS.name)
+    sent = hops.where(F.col(HAPPENS) & (hop_name != ""))
+    lacks_table = (F.col(_TABLE) == "") | (F.col(_TABLE) == table)
+    lacks_channel = (F.col(_HOP_NAME) == "") | (F.col(_HOP_NAME) == hop_name)
     first_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
     last_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
     totals = (
         sent.join(broadcast(periods), AT_QMGR)
+        .where(lacks_table & lacks_channel)
         .where((last_use >= F.col("since")) & (first_use < F.col("until")))
         .groupBy(_HOLE)
         .agg(F.min(F.unix_micros(c.PUT_TIME)), F.max(F.unix_micros(LAST_PUT)), F.sum(WEIGHT))
@@ -73,5 +89,6 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
             from_epoch_micros(first_put),
             from_epoch_micros(last_put + 1),
             period.source,
-            size=messages,
+            period.channel,
+            messages,
         )

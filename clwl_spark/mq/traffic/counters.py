@@ -12,7 +12,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Final
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
 
 from clwl_spark.mq.read.records import Attributes, DisplayObject, QmgrHint, SessionStart
 from clwl_spark.mq.read.scan import scan_events
@@ -35,6 +36,9 @@ from clwl_spark.mq.traffic.records import (
 )
 from clwl_spark.mq.traffic.scraped_status import STATUS_METRICS, status_records
 from clwl_spark.mq.traffic.spans import EPOCH, otlp_attributes, otlp_items, otlp_time
+
+if TYPE_CHECKING:
+    from prometheus_client.samples import Sample
 
 READINGS = "counter_readings"
 
@@ -86,11 +90,9 @@ def counter_reading(
 SIGN: Final = re.compile(r"^(?:# (?:HELP|TYPE) )?ibmmq_\w+", re.MULTILINE)
 _CHANNEL: Final = ("channel_messages", "channel_msgs")
 _QUEUE: Final = ("queue_mqput_mqput1",)
-_NAME: Final = re.compile(rf"ibmmq_({'|'.join([*_CHANNEL, *_QUEUE])})(?:_count)?(?:_total)?")
+_NAME: Final = re.compile(rf"ibmmq_({'|'.join([*_CHANNEL, *_QUEUE])})(?:_count)?(?:_total|_ratio)?")
 _CUMULATIVE: Final = frozenset({"channel_msgs"})
 """Metrics that pass on what DISPLAY CHSTATUS shows, whatever their type."""
-_SAMPLE: Final = re.compile(r"(\w+)(?:\{(.*)\})?\s+(\S+)(?:\s+(\S+))?")
-_LABEL: Final = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _TYPE: Final = re.compile(r"# TYPE (?P<metric>\w+) (\w+)")
 _CLUSTER_SENDER: Final = frozenset({"CLUSSDR", "MQCHT_CLUSSDR", "9"})
 _NONE: Final = frozenset({"", "-"})
@@ -158,28 +160,47 @@ def _parse_sample(line: str, heading: Moment | None, *, is_counter: bool) -> Seq
 
     `is_counter` means that the metric's TYPE line declares a counter, and not a gauge.
     """
-    sample = _SAMPLE.fullmatch(line.strip())
-    if sample is None:
-        why = "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE"
+    try:
+        name, labels, value, at = _split_sample(line)
+    except ValueError:
+        why = "the line is not a valid Prometheus sample: expected NAME{LABELS} VALUE [TIMESTAMP]"
         return [InvalidRecord(line.partition("{")[0][:_MAX_SAMPLE_TEXT], why)]
-    name, label_text, value, at = sample.groups()
-    labels = dict(_LABEL.findall(label_text or ""))
     try:
         counter = identify_counter(name, labels)
         if counter is None and name not in STATUS_METRICS:
             # The metric is for a channel that is not a CLUSSDR.
             return [OTHERS]
-        time = _parse_unix_time(at) if at else heading
+        time = heading if at is None else _unix_time(at)
         if time is None:
             why = (
                 "the sample has no timestamp: add a line such as '# 2026-09-14T08:00:00Z' above it"
             )
             return [InvalidRecord(f"{name} of {counter.object_name}" if counter else name, why)]
         if counter is None:
-            return status_records(name, labels, parse_metric_count(value), time)
+            return status_records(labels, parse_metric_count(value), time) or [OTHERS]
         return [metric_reading(counter, time, parse_metric_count(value), is_counter=is_counter)]
     except RecordError as error:
         return [InvalidRecord(name, str(error))]
+
+
+def _split_sample(line: str) -> tuple[str, Mapping[str, str], float, float | None]:
+    """Return a sample's name, labels, value and timestamp. Raise `ValueError` if it is invalid."""
+    # Each scrape repeats the same labels, which take most of the time, so they are parsed apart.
+    series, brace, numbers = line.rpartition("}")
+    named = _read_sample(f"{series}}} 0" if brace else line)
+    measured = _read_sample(f"sample {numbers}") if brace else named
+    # The library has divided the timestamp by 1,000.
+    at = None if measured.timestamp is None else float(measured.timestamp) * 1_000
+    return named.name, named.labels, measured.value, at
+
+
+@lru_cache(maxsize=1 << 14)
+def _read_sample(line: str) -> "Sample":
+    # The import takes longer than most commands' own work.
+    from prometheus_client.parser import text_string_to_metric_families  # noqa: PLC0415
+
+    (family,) = text_string_to_metric_families(line)
+    return family.samples[0]
 
 
 def identify_counter(name: str, labels: Mapping[str, str]) -> Counter | None:
@@ -227,7 +248,7 @@ def parse_metric_count(value: object) -> int:
     except (ValueError, OverflowError):
         pass
     raise RecordError(
-        f"{value!r} is not a valid count or status: the metric must be a whole number, 0 or more"
+        f"'{value}' is not a valid count or status: the metric must be a whole number, 0 or more"
     )
 
 
@@ -238,14 +259,15 @@ def _required_label(labels: Mapping[str, str], *names: str) -> str:
     raise RecordError(f"the metric sample has no {names[0]} label, which is required")
 
 
-def _parse_unix_time(text: str) -> datetime:
-    """Parse a Prometheus sample's timestamp, in seconds or milliseconds since 1970."""
+def _unix_time(number: float) -> datetime:
+    """Convert a Prometheus sample's timestamp, in seconds or milliseconds since 1970."""
     try:
-        number = float(text)
-        return EPOCH + timedelta(seconds=number if number < _SECONDS else number / 1_000)
+        return EPOCH + timedelta(
+            milliseconds=round(number * 1_000 if number < _SECONDS else number)
+        )
     except (ValueError, OverflowError) as error:
         raise RecordError(
-            f"{text!r} is not a valid timestamp: expected Unix time in seconds or milliseconds"
+            f"{number:g} is not a valid timestamp: expected Unix time in seconds or milliseconds"
         ) from error
 
 
@@ -320,9 +342,8 @@ def _point_records(
     """
     labels = {key: str(label) for key, label in (resource | otlp_attributes(point)).items()}
     if name in STATUS_METRICS:
-        # The points of one collection are stamped one by one.
         at = _point_time(point, "timeUnixNano").replace(microsecond=0)
-        yield from status_records(name, labels, _point_value(point), at)
+        yield from status_records(labels, _point_value(point), at)
     elif counter := identify_counter(name, labels):
         value = _point_value(point)
         at = _point_time(point, "timeUnixNano")

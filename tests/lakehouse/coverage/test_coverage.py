@@ -204,7 +204,7 @@ def test_a_sender_whose_rows_stop_is_a_doubt_only_where_it_sends(lake):
     rows += [(hour, "APP", "RUNNING") for hour in (0, 6, 24, 30)]
     tables = exports({0: estate()}) | polls(*rows)
     assert lake.daily(tables, pd.concat([puts(8), puts(13, "WEB")]), as_of="at").verdict == "ok"
-    assert holes(lake) == [("status", "APP", 12, 24)]
+    assert holes(lake) == [("status", "APP", 12, 20)]
     assert lake.daily(records=puts(19)).verdict == "unknown"
     assert [(row.kind, row.qmgr, row.size) for row in lake.view("doubts").collect()] == [
         ("STATUS_GAP", "APP", 10)

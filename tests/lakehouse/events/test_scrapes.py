@@ -49,6 +49,32 @@ def test_only_changes_hours_and_the_last_scrape_are_kept():
     ]
 
 
+def sample(status, millis=0, name="ibmmq_channel_status", job="1"):
+    labels = f'channel="PAY.HUB",jobname="{job}",qmgr="WEB",type="CLUSSDR",note="a, \\"b\\" }}"'
+    return f"{name}{{{labels}}} {status} {1_784_016_000_999 + millis}\n"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        sample(RETRYING, name="ibmmq_channel_status_ratio"),
+        sample(RETRYING) + 'ibmmq_qmgr_status{qmgr="WEB"} 2 1784016001000\n',
+        sample(RUNNING) + sample(RETRYING, job="2"),
+        sample(RETRYING) + sample(RUNNING, millis=1, job="2"),
+    ],
+    ids=["the Collector's name", "stamped twice", "two instances", "two instances and stamps"],
+)
+def test_a_scrape_has_one_time_and_the_worst_status_of_a_channel(text):
+    assert [(x["channel"], x["at"], x["status"]) for x in stored(text)] == [
+        ("PAY.HUB", pd.Timestamp("2026-07-14T08:00:00.999Z"), "RETRYING")
+    ]
+
+
+def test_a_scrape_from_the_future_is_rejected():
+    rows = rows_from_records(hourly("WEB", "2126-07-14", RUNNING), "metrics.txt", ReadOptions())
+    assert (len(rows.refused), dict(rows.rows)) == (1, {})
+
+
 def test_opentelemetry_gives_the_same_status():
     labels = {"qmgr": "WEB", "channel": "PAY.HUB", "type": "CLUSSDR"}
     point = {
@@ -65,7 +91,7 @@ def test_opentelemetry_gives_the_same_status():
 @pytest.mark.core
 @pytest.mark.slow
 def test_messages_wait_while_their_channel_is_down_in_the_scrapes(spark, tmp_path):
-    senders = ["WELL", "DOWN", "BACK", "IDLE", "TRYING", "NIGHT", "GATE"]
+    senders = ["WELL", "DOWN", "BACK", "UNLISTED", "TRYING", "NIGHT", "GATE"]
     names = [*senders, "APP", "HUB"]
     queue = {"cluster": "PAY", "defbind": "NOTFIXED"}
     remote = {"qtype": "QREMOTE", "rname": "PAY.IN", "rqmname": "HUB"}
@@ -89,7 +115,7 @@ def test_messages_wait_while_their_channel_is_down_in_the_scrapes(spark, tmp_pat
         + hourly("DOWN", days[1], RUNNING, RETRYING, RETRYING)
         + hourly("GATE", days[1], RUNNING, RETRYING, RETRYING)
         + hourly("BACK", days[1], RUNNING, RETRYING, RUNNING)
-        + hourly("IDLE", days[1], RUNNING, RETRYING, None)
+        + hourly("UNLISTED", days[1], RUNNING, RETRYING, None)
         + hourly("TRYING", days[1], RETRYING, BINDING, BINDING)
         + scrapes("NIGHT", {f"{days[0]}T23:59:00Z": RETRYING, f"{days[1]}T02:00:00Z": RETRYING})
     )
@@ -102,7 +128,7 @@ def test_messages_wait_while_their_channel_is_down_in_the_scrapes(spark, tmp_pat
         records = [tmp_path / "puts.csv", tmp_path / "metrics.txt"]
         assert lake.daily(exports, records, as_of="at", time_zone="UTC").verdict == "harm"
         waiting = lake.sql("SELECT qmgr, count(*) FROM puts WHERE is_harm GROUP BY 1").collect()
-    assert dict(waiting) == {"DOWN": 1, "APP": 1, "TRYING": 2, "NIGHT": 2}
+    assert dict(waiting) == {"DOWN": 1, "APP": 1, "UNLISTED": 1, "TRYING": 2, "NIGHT": 2}
 
 
 @pytest.mark.core

@@ -102,11 +102,11 @@ def test_a_sample_may_have_a_moment_of_its_own(sample, at):
         ),
         (
             'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"} NaN 1789372800000',
-            "'NaN' is not a valid count",
+            "'nan' is not a valid count",
         ),
         (
             'ibmmq_queue_mqput_mqput1_count{qmgr="QM1",queue="A"} 7 soon',
-            "'soon' is not a valid timestamp",
+            "the line is not a valid Prometheus sample",
         ),
         (
             'ibmmq_queue_mqput_mqput1_count{qmgr="QM1"} 7 1789372800000',
