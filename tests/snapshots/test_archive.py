@@ -14,6 +14,7 @@ from clwl_spark.mq.read.records import DISPUTED_STATUS
 from clwl_spark.snapshots.archive.documents import describe_text
 from clwl_spark.snapshots.archive.grouping import as_entries, group_captures
 from clwl_spark.snapshots.from_files import Files, parse_files
+from clwl_spark.snapshots.input_files import find_sources
 
 STATUS = "Starting MQSC for queue manager {}.\n 1 : DISPLAY CHSTATUS(*)\n"
 
@@ -187,6 +188,41 @@ def test_statuses_are_disputed_if_only_one_is_usable(tmp_path, chltype, other, i
         )
     rejects = parse_files(Files([tmp_path]), "both").rejects
     assert any(reject.text == DISPUTED_STATUS for reject in rejects) == is_disputed
+
+
+LIST_OF_QUEUES = "Starting MQSC for queue manager {}.\n 1 : DISPLAY QLOCAL(*) ALL\n"
+
+
+@pytest.mark.parametrize("layout", ["out/{time}/{name}.txt", "out/{name}-{time}.txt"])
+@pytest.mark.parametrize("nights", [1, 2])
+def test_one_night_of_display_output_keeps_the_times_in_its_paths_like_many(layout, nights):
+    files = {
+        layout.format(time=f"2026-07-{14 + night}T0600Z", name=qmgr): LIST_OF_QUEUES.format(qmgr)
+        for night in range(nights)
+        for qmgr in ("HUB", "EAST")
+    }
+    first = captures(files, ZoneInfo("Europe/Paris"))[0]
+    assert (str(first.time), len(first.dumps)) == ("2026-07-14 08:00:00", 2)
+
+
+def test_each_status_of_a_single_night_of_display_output_keeps_its_time():
+    files = {"out/2026-07-14T0000Z/queues.txt": LIST_OF_QUEUES.format("HUB")}
+    for hour, status in (("00", "RUNNING"), ("06", "RETRYING")):
+        shown = f"CHANNEL(TO.EAST) STATUS({status})\n"
+        files[f"out/2026-07-14T{hour}00Z/status.txt"] = STATUS.format("HUB") + shown
+    assert [capture.time.hour for capture in captures(files)] == [0, 6]
+
+
+def test_a_folders_date_does_not_merge_two_nights_below_it():
+    names = [f"saved-2026-07-20/{day}/HUB.txt" for day in ("mon", "tue")]
+    assert captures(dict.fromkeys(names, LIST_OF_QUEUES.format("HUB"))) == []
+
+
+def test_empty_files_of_standard_error_are_not_input(tmp_path):
+    (tmp_path / "HUB.mqsc").write_text(dump_text("HUB", at(0, 6)))
+    (tmp_path / "HUB.err").touch()
+    (tmp_path / "EAST.err").write_text("AMQ8146E: IBM MQ queue manager not available.\n")
+    assert [file.name for file in find_sources([tmp_path]).files] == ["EAST.err", "HUB.mqsc"]
 
 
 def test_a_dated_folder_keeps_distant_zones_together():

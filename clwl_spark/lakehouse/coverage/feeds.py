@@ -90,6 +90,7 @@ def _periods_of(
             f"Load it with --feed {feed} --period {period}. If it has no puts on such days, list "
             "their dates or weekdays in the setting volume_quiet_days. To do without those puts, "
             f"run `clwl unload {feed}@{period}`",
+            subject=feed,
             needed_from=newest_start,
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)

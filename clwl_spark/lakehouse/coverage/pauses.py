@@ -26,7 +26,10 @@ Times = NDArray[np.int64]
 
 RECENT: Final = 8
 """This many deliveries show a schedule."""
-SHORTLY: Final = HOUR
+EXPORT_REACH: Final = timedelta(hours=3)
+"""A nightly export also covers the puts of this time before it."""
+_LONGEST_REACH: Final = 4 * HOUR
+_SHORTEST_INTERVAL: Final = HOUR
 """The lake keeps only one of each hour's equal polls, so no shorter interval can be seen."""
 _WEEKEND: Final = timedelta(days=3)
 _COMPARED_DAYS: Final = 7
@@ -132,7 +135,8 @@ class Deliveries:
             # Sources can change their order within a round.
             is_only_later = following - due <= (usual or times - previous) / 2
             missed += due[was_along & has_same_pace & ~is_only_later][:1].tolist()
-        return min(missed)
+        # After its first delivery, the source may simply be a daily one among faster peers.
+        return min(missed) if position else max(min(missed), last + DAY)
 
 
 class Overdue(NamedTuple):
@@ -163,17 +167,17 @@ def overdue_pauses(
     daily = _micros(settings.max_dump_lag)
     weekend = _micros(settings.max_dump_age or _WEEKEND)
     following_times = np.append(source.times[1:], END)
-    positions = np.flatnonzero(following_times - source.times > 2 * SHORTLY)
+    positions = np.flatnonzero(following_times - source.times > 2 * _SHORTEST_INTERVAL)
     recurring_pauses = source.recurring_pauses(positions).tolist()
     for position, recurring in zip(positions.tolist(), recurring_pauses, strict=True):
         last = int(source.times[position])
         following = int(following_times[position])
         usual = source.usual_interval(position)
-        interval = max(usual, SHORTLY)
+        interval = max(usual, _SHORTEST_INTERVAL)
 
         since = END
         if source.stated_pause:
-            due = last + max(_micros(source.stated_pause), 2 * SHORTLY)
+            due = last + max(_micros(source.stated_pause), 2 * _SHORTEST_INTERVAL)
         elif following - last <= max(usual * 5 // 4, recurring):
             continue
         else:
@@ -188,7 +192,11 @@ def overdue_pauses(
         until = following
         if since < until < END and not source.hides_change(position + 1):
             # An idle channel has no status, so its first puts precede the poll that shows it.
-            until -= 2 * SHORTLY if usual >= daily else min(interval * 11 // 10, 4 * SHORTLY)
+            until -= (
+                _micros(EXPORT_REACH)
+                if usual >= daily
+                else min(interval * 11 // 10, _LONGEST_REACH)
+            )
         if since < until:
             (span,) = TimeRanges.of([(since, until)]).spans()
             yield Overdue(position, from_epoch_micros(last), from_epoch_micros(since), span.until)

@@ -31,7 +31,7 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, Qmgr
 from clwl_spark.lakehouse.stored_snapshots.capture_time import capture_name
 from clwl_spark.mq.text.archives import ArchiveError
 from clwl_spark.snapshots.archive.documents import Document, Kind
-from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures
+from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures, outdated_dumps
 from clwl_spark.snapshots.archive.selection import (
     archive_entries,
     capture_sources,
@@ -99,11 +99,11 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
         # Note the files that look like dumps of one queue manager, but cannot be put in order.
         sources = replace(sources, doubts=merged_dumps(entries))
         archive = _Archive(context, captures, copies, sources, index)
-        # The list is empty if all documents are of one time.
         history = group_captures(entries, context.settings.max_dump_lag)
         if _is_history(history):
             return _ingest_as_history(archive, entries, history)
-        return _ingest_as_one_capture(archive, entries, is_of_one_time=not history)
+        is_of_one_time = len(history) <= 1 and not any(map(outdated_dumps, history))
+        return _ingest_as_one_capture(archive, entries, is_of_one_time=is_of_one_time)
 
 
 def _ingest_as_history(

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
+from clwl_spark.errors import IngestError
 from clwl_spark.lakehouse.stored_snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.traffic.records import HEADING
@@ -76,10 +77,19 @@ def usable_start(
     Args:
         earlier: the starts of the other valid snapshots that were ingested from the same paths.
         base: the start of the snapshot that the files change.
+
+    Raises:
+        IngestError: the files state a time that is more than a day ahead.
     """
     now = datetime.now(UTC)
     if start is None:
         return Start(now, "which is now, because the input states no capture time")
+    # Within a day, the time can be right, and only its zone wrong.
+    if start.is_stated and start.time > now + timedelta(days=1):
+        raise IngestError(
+            f"the capture's time {format_timestamp(start.time)}, {start.reason}, is in the future. "
+            "Correct or remove that file, or specify --valid-from"
+        )
     if conflict := _conflict_of(start, now, earlier, base):
         captured = format_timestamp(start.time)
         return Start(now, f"which is now, because the files' time {captured} {conflict}")

@@ -1,33 +1,40 @@
 """Find the puts before the first capture whose definitions may have been others. Source: S9.
 
 Such puts are routed with a copy of the first capture. That is only an assumption, unless the
-ALTDATE of each object that a put depends on shows that it has not changed since the put.
+ALTDATE of each object that a put depends on shows that it has not changed since the put. Where no
+ALTDATE shows anything, the capture covers the puts shortly before it.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from datetime import datetime
 from functools import partial
+from operator import attrgetter
 from typing import Final, NamedTuple
 
+import pyarrow as pa
+
+from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
+from clwl_spark.lakehouse.coverage.pauses import EXPORT_REACH
 from clwl_spark.lakehouse.events.alterations import possible_times
 from clwl_spark.lakehouse.events.periods import snapshot_periods
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.clocks import zones_of
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.lakehouse.summary.doubt import UNDELIVERED, Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.unplaced import count_puts
+from clwl_spark.routing.links.hops import HopReader, paths_by_snapshot
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.routing.paths.queues import length_limits
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.rows import Row
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.rows import pick
+from clwl_spark.snapshots.catalog import EARLIER, snapshot_catalog
 from clwl_spark.snapshots.snapshot import LEADS_TO, Snapshot
-from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.snapshots.table_source import TableSource, select_rows
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
 from clwl_spark.tables import (
     CLUSTER_CHANNELS,
@@ -35,6 +42,7 @@ from clwl_spark.tables import (
     MESSAGES,
     QUEUE_MANAGERS,
     QUEUES,
+    STATUS_TABLES,
     SUBSCRIPTIONS,
     TOPICS,
 )
@@ -50,6 +58,8 @@ _NAME_COLUMNS: Final = {
     TOPICS.name: c.TOPIC,
     SUBSCRIPTIONS.name: c.SUB_NAME,
 }
+_STATUS_COLUMNS: Final = (c.CHANNEL, c.STATUS)
+_CHANNELS: Final = (CLUSTER_CHANNELS.name, MESSAGE_CHANNELS.name)
 _CAUSED_BY_ATTRIBUTES: Final = frozenset({2030, 2031, 2051, 2218, 2268})
 """The reasons for a length limit or PUT(DISABLED). Other harm comes from something that is absent,
 and an absent object has no ALTDATE."""
@@ -80,29 +90,20 @@ class _Dependencies(NamedTuple):
     """What the routes of a put depend on.
 
     Attributes:
-        visited: the queue managers that its messages reach.
-        queues: the names that are opened or routed to, and those that their definitions lead to.
-        channels: the channels of its routes and candidates.
-        unreached_hosts: the other queue managers that define any of those queues.
+        names: by table, the objects whose definitions can decide where its messages go.
+        unreached_hosts: the queue managers that define any of its queues, but get no message.
     """
 
-    visited: set[str]
-    queues: set[str]
-    channels: set[str | None]
+    names: Mapping[str, Container[str | None]]
     unreached_hosts: set[str]
     is_publication: bool
 
     def include(self, mq_object: _Object) -> bool:
-        """Return whether an object's definition can decide where the put's messages go."""
-        if mq_object.table == QUEUES.name:
-            return mq_object.name in self.queues
-        if mq_object.table == QUEUE_MANAGERS.name:
-            return mq_object.qmgr in self.visited
-        if mq_object.table in (TOPICS.name, SUBSCRIPTIONS.name):
+        if mq_object.table not in self.names:  # It is a topic or a subscription.
             return self.is_publication
-        # The object is a channel. A host that the put does not reach may have been reachable before
-        # its channel was changed.
-        return mq_object.name in self.channels or mq_object.qmgr in self.unreached_hosts
+        # A host that the put does not reach may have been reachable before its channel was changed.
+        is_to_other_host = mq_object.table in _CHANNELS and mq_object.qmgr in self.unreached_hosts
+        return is_to_other_host or mq_object.name in self.names[mq_object.table]
 
 
 def puts_before_first_capture(inquiry: Inquiry) -> Iterator[Doubt]:
@@ -133,19 +134,19 @@ def _messages_in_doubt(inquiry: Inquiry, copy: _Copy) -> dict[str, Counter[str]]
     """
     lake = inquiry.whole_lake
     snapshot = Snapshot.of(lake, copy.snapshot_id)
-    fact_times = FactTimes.read(lake, copy.snapshot_id)
-    recently_altered = list(_recent_objects(snapshot, fact_times, copy.start, copy.end))
+    recently_altered = list(_recent_objects(lake, snapshot, copy))
 
     # Between two of these bounds, the same objects are proven to be as captured.
     proof_starts = {mq_object.proven_from for mq_object in recently_altered}
     bounds = sorted({copy.start, copy.end, *proof_starts})
-    counts = count_puts(inquiry, snapshot, bounds, _length_limits(snapshot))
+    rule_set = inquiry.context.rule_set()
+    lengths = HopReader(lake, paths_by_snapshot(lake, rule_set)).length_limits([copy.snapshot_id])
+    counts = count_puts(inquiry, snapshot, bounds, lengths)
     traffic = {bounds[interval]: puts for interval, puts in counts.items()}
     if not traffic:
         return {}
 
     # Follow those puts through the copy, in a private session if that saves Spark jobs.
-    rule_set = inquiry.context.rule_set()
     follow_puts = partial(_follow, copy.snapshot_id, traffic, recently_altered, rule_set)
     return plan_privately(follow_puts, lake, rule_set)
 
@@ -162,34 +163,30 @@ def _as_doubt(subject: str, causes: Counter[str], span: TimeSpan, captured_at: d
     return Doubt(kind, detail, _REMEDY, span.since, span.until, subject=subject, size=count)
 
 
-def _length_limits(snapshot: Snapshot) -> list[int]:
-    """Return the message lengths at which some object's MAXMSGL starts to refuse puts."""
-    limits = [
-        limit
-        for table in (QUEUES, QUEUE_MANAGERS, CLUSTER_CHANNELS, MESSAGE_CHANNELS)
-        for (limit,) in snapshot.distinct(table.name, [c.MAXMSGL])
-    ]
-    return length_limits(limits)
-
-
-def _recent_objects(
-    snapshot: Snapshot, times: FactTimes, start: datetime, end: datetime
-) -> Iterator[_Object]:
-    """Yield the objects that were altered after `start`, or that have no ALTDATE.
-
-    `start` and `end` limit the period of the puts, which ends with the capture. An object without
-    an ALTDATE is proven only from `end` on. `times` has each queue manager's possible time zones.
-    """
+def _recent_objects(lake: Lake, snapshot: Snapshot, copy: _Copy) -> Iterator[_Object]:
+    """Yield the objects that may have been altered while the copy was in force."""
+    zones = FactTimes.read(lake, copy.snapshot_id).zones or {}
+    # An outage that the first capture shows may have begun before it, so it covers nothing there.
+    first_capture = copy.snapshot_id.removesuffix(EARLIER)
+    proven_without_date = dict.fromkeys(_channels_down(lake, first_capture), copy.end)
     for table, column in _NAME_COLUMNS.items():
         for row in snapshot.select(table).to_pylist():
-            # Skip the rows that are only one queue manager's view of an object.
-            if row.get(c.OBSERVER, DEFAULT_OBSERVER) != DEFAULT_OBSERVER:
-                continue
+            undated = proven_without_date.get(row[column], copy.end - EXPORT_REACH)
             # ALTDATE is a local time whose zone may be uncertain, so its latest reading counts.
-            zones = zones_of(times.zones or {}, row[c.QMGR])
-            altered = max(possible_times(row.get(c.ALTERED) or "", zones), default=end)
-            if altered > start:
-                yield _Object(min(altered, end), table, row[c.QMGR], row[column])
+            readings = possible_times(row.get(c.ALTERED) or "", zones_of(zones, row[c.QMGR]))
+            altered = max(readings, default=undated)
+            # Other rows are only one queue manager's view of an object.
+            is_definition = row.get(c.OBSERVER, DEFAULT_OBSERVER) == DEFAULT_OBSERVER
+            if is_definition and altered > copy.start:
+                yield _Object(min(altered, copy.end), table, row[c.QMGR], row[column])
+
+
+def _channels_down(lake: Lake, snapshot_id: str) -> list[str]:
+    read = partial(
+        lake.in_memory, column=c.SNAPSHOT_ID, values=[snapshot_id], names=_STATUS_COLUMNS
+    )
+    statuses = pa.concat_tables(map(read, STATUS_TABLES))
+    return list(select_rows(statuses, c.STATUS, DOWN)[c.CHANNEL].to_pylist())
 
 
 def _follow(
@@ -206,20 +203,17 @@ def _follow(
         recent: the objects that may have changed after some of these puts.
     """
     snapshot = Snapshot.of(source, snapshot_id)
-    puts = list({put for counts in traffic.values() for put in counts})
+    puts = list(set().union(*traffic.values()))
     flows = Paths(Network(snapshot), rule_set).flows(puts)
     findings: dict[str, Counter[str]] = defaultdict(Counter)
-    # A put's predicted flow is certain only from the last change of an object that it depends on.
-    newest_met = {
-        put: max(filter(_dependencies(flows[put], snapshot).include, recent), default=None)
-        for put in puts
-    }
-    for since, counts in traffic.items():
-        for put, count in counts.items():
-            harms = [ending for ending in flows[put].endings if ending.is_harm]
-            cause = _cause_of_doubt(put, since, harms, newest_met[put])
-            if cause:
-                findings[UNDELIVERED if harms else "arrived"][cause] += count
+    for put in puts:
+        harms = list(filter(attrgetter("is_harm"), flows[put].endings))
+        # Its predicted flow is certain only from the last change of an object that it depends on.
+        newest = max(filter(_dependencies(flows[put], snapshot).include, recent), default=None)
+        for since, counts in traffic.items():
+            cause = _cause_of_doubt(put, since, harms, newest)
+            if cause and counts[put]:
+                findings[UNDELIVERED if harms else "arrived"][cause] += counts[put]
     return findings
 
 
@@ -246,21 +240,18 @@ def _cause_of_doubt(put: Put, since: datetime, harms: list[Ending], newest: _Obj
 
 
 def _dependencies(flow: Flow, snapshot: Snapshot) -> _Dependencies:
-    visited = {hop.place.qmgr for hop in flow.hops}
-    routes = [row for hop in flow.hops for row in (*hop.routes, *hop.candidates)]
-    queues = _queue_names(flow, routes, snapshot)
-    channels = {route.get(c.CHANNEL) for route in routes}
+    visited = set()
+    queues = set()
+    channels = set()
+    for hop in flow.hops:
+        visited.add(hop.place.qmgr)
+        queues |= {hop.place.object_name, hop.place.object_qmgr}
+        for route in (*hop.routes, *hop.candidates):
+            queues |= {route.get(c.DEST_OBJECT) or "", route.get(c.XMITQ) or ""}
+            channels.add(route.get(c.CHANNEL))
+    for definition in snapshot.lookup(QUEUES, c.QUEUE, queues - {""}):
+        queues.update(pick(definition, LEADS_TO).values())
     # A host may have left the cluster, or have stopped sharing its queue.
     hosts = {row[c.QMGR] for row in snapshot.lookup(QUEUES, c.QUEUE, queues - {""})}
-    return _Dependencies(visited, queues, channels, hosts - visited, flow.is_publication)
-
-
-def _queue_names(flow: Flow, routes: list[Row], snapshot: Snapshot) -> set[str]:
-    """Return the names that a put opens or is routed to, and those their definitions lead to."""
-    names: set[str] = set()
-    for hop in flow.hops:
-        names.update((hop.place.object_name, hop.place.object_qmgr))
-    for route in routes:
-        names.update((route.get(c.DEST_OBJECT) or "", route.get(c.XMITQ) or ""))
-    definitions = snapshot.lookup(QUEUES, c.QUEUE, names - {""})
-    return names | {row[column] for row in definitions for column in LEADS_TO}
+    names = {QUEUES.name: queues, QUEUE_MANAGERS.name: visited} | dict.fromkeys(_CHANNELS, channels)
+    return _Dependencies(names, hosts - visited, flow.is_publication)

@@ -14,12 +14,10 @@ def needed_holes(inquiry: Inquiry, kind: DoubtKind) -> Iterator[Doubt]:
         hole = period.hole
         if hole is None or hole.kind.value != kind:
             continue
-        until = period.until
-        if hole.needed_from and inquiry.span and inquiry.span.overlaps(TimeSpan(hole.needed_from)):
-            until = None
-        elif not period.span.overlaps(inquiry.span):
-            continue
-        is_feed = period.kind == SourceKind.FEED
-        qmgr = "" if is_feed else period.source
-        subject = hole.subject or (period.source if is_feed else "")
-        yield Doubt(kind, hole.reason, hole.remedy, period.since, until, qmgr, subject)
+        is_needed_later = bool(
+            hole.needed_from and inquiry.span and inquiry.span.overlaps(TimeSpan(hole.needed_from))
+        )
+        if is_needed_later or period.span.overlaps(inquiry.span):
+            until = None if is_needed_later else period.until
+            qmgr = "" if period.kind == SourceKind.FEED else period.source
+            yield Doubt(kind, hole.reason, hole.remedy, period.since, until, qmgr, hole.subject)

@@ -10,7 +10,9 @@ Source: SEMANTICS S7.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import chain
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -24,7 +26,7 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.vocabulary import RouteSource
 from clwl_spark.routing.paths.model import HARMFUL
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import HOPS, ROUTE_CANDIDATES
@@ -76,41 +78,32 @@ def needing_uses(
         routes: by plan, the channels among which it chooses; None stands for a local queue.
         silences: all silences, to see whether the other channels were silent too.
     """
-    # The silence of a whole queue manager concerns its messages on any channel.
-    if not silence.channel:
-        return list(uses)
-    if silence.has_failed:
-        # A failed start shows that some message needed the channel. So all uses count, even of
-        # handles that the simulation bound elsewhere, if the channel is among their routes.
-        return [
-            use
-            for use in uses
-            if not use.is_bound_elsewhere or silence.hop_name in routes.get(use.plan_id, ())
-        ]
-    # The round robin chose it too often for all of those choices to be errors of the simulation.
-    if sum(use.choices for use in uses) >= _MANY_CHOICES:
-        return list(uses)
+    # The silence of a whole queue manager concerns its messages on any channel. And the round robin
+    # may have chosen a channel too often for all of those choices to be errors of the simulation.
+    is_certain = not silence.channel or sum(map(attrgetter("choices"), uses)) >= _MANY_CHOICES
 
-    # So few messages may really have taken another channel, unless all of those were silent too.
-    needing = []
-    for use in uses:
+    def is_needing(use: Use) -> bool:
+        own_routes = routes.get(use.plan_id, ())
+        if silence.has_failed:
+            # A failed start shows that some message needed the channel. So all uses count, even of
+            # handles that the simulation bound elsewhere, if the channel is among their routes.
+            return not use.is_bound_elsewhere or silence.hop_name in own_routes
+        # A few messages may really have taken another channel, unless all of those were silent too.
         time = from_epoch_micros(use.sent_at)
-        silent_channels = {
+        silent_channels = (
             other.hop_name
             for other in silences
             if other.qmgr == silence.qmgr and other.since <= time < other.until
-        }
-        if use.is_recorded or silent_channels.issuperset(routes.get(use.plan_id, ())):
-            needing.append(use)
-    return needing
+        )
+        return is_certain or use.is_recorded or set(silent_channels).issuperset(own_routes)
+
+    return list(filter(is_needing, uses))
 
 
 def met_silences(inquiry: Inquiry) -> list[Doubt]:
     """Return a doubt for each channel or queue manager that messages needed while it was silent."""
     # Silences come from events, and only the stored hops show which channels messages use.
-    if not inquiry.lake.exists(HOPS.name):
-        return []
-    silences = find_silences(inquiry.whole_lake, inquiry.span)
+    silences = inquiry.lake.exists(HOPS.name) and find_silences(inquiry.whole_lake, inquiry.span)
     if not silences:
         return []
     counts = read_counts(inquiry.lake, grain=BUCKET)
@@ -126,36 +119,36 @@ def _doubts(inquiry: Inquiry, silences: Sequence[Silence], hops: DataFrame) -> l
     """Return a doubt for each channel or queue manager that `hops` needed during its silences."""
     uses_of = _uses(inquiry, silences, hops)
     # The plans' candidates show which other channels those messages could have taken.
-    plan_ids = list({use.plan_id for uses in uses_of.values() for use in uses})
-    candidates = []
-    if plan_ids:
-        candidates = inquiry.lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids).to_pylist()
+    plan_ids = list({use.plan_id for use in chain.from_iterable(uses_of.values())})
+    rows = inquiry.lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids).to_pylist()
+    choices = group_by(rows, itemgetter(c.PLAN_ID, c.CHOICE))
 
     by_subject: dict[tuple[str, str], list[tuple[Silence, Use]]] = defaultdict(list)
     for silence, uses in uses_of.items():
-        routes = _routes(candidates, silence.hop_name)
+        routes = _routes(choices.values(), silence.hop_name)
         for use in needing_uses(silence, uses, routes, silences):
             by_subject[silence.qmgr, silence.channel].append((silence, use))
-    return [_describe(met) for met in by_subject.values()]
+    return list(map(_describe, by_subject.values()))
 
 
-def _routes(candidates: Sequence[Row], channel: str) -> dict[int, set[str | None]]:
+def _routes(choices: Iterable[Sequence[Row]], channel: str) -> dict[int, set[str | None]]:
     """Return, by plan ID, the channels that compete with `channel`, including that one.
 
     None stands for a local queue. A publication makes a separate choice for each of its copies, so
     only the routes of the choice that contains `channel` count.
 
-    `candidates` are rows of `route_candidates`. One that no rule has eliminated is a route.
+    Each of the `choices` has its rows of `route_candidates`. One that no rule has eliminated is a
+    route.
     """
-    choice_with_channel = {
-        row[c.PLAN_ID]: row[c.CHOICE] for row in candidates if row[c.CHANNEL] == channel
+    return {
+        candidates[0][c.PLAN_ID]: {
+            None if row[c.IS_LOCAL] else row[c.CHANNEL]
+            for row in candidates
+            if row[c.ELIMINATED_BY] is None
+        }
+        for candidates in choices
+        if channel in map(itemgetter(c.CHANNEL), candidates)
     }
-    routes = defaultdict(set)
-    for row in candidates:
-        wanted_choice = choice_with_channel.get(row[c.PLAN_ID])
-        if row[c.ELIMINATED_BY] is None and row[c.CHOICE] == wanted_choice:
-            routes[row[c.PLAN_ID]].add(None if row[c.IS_LOCAL] else row[c.CHANNEL])
-    return routes
 
 
 def _uses(
@@ -275,8 +268,7 @@ def _describe(met: Sequence[tuple[Silence, Use]]) -> Doubt:
     `met` pairs each of its silences with the messages that needed it.
     """
     silences, uses = zip(*met, strict=True)
-    failed = [silence for silence in silences if silence.has_failed]
-    named = min(failed or silences)
+    named = min(silences, key=lambda silence: (not silence.has_failed, silence))
     messages = sum(use.messages for use in uses)
     detail, remedy = _detail_and_remedy(named, messages)
     since = from_epoch_micros(min(use.first_put for use in uses))

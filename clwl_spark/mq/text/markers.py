@@ -18,17 +18,22 @@ _UNFINISHED: Final = re.compile(
 _FLAG: Final = re.compile(r"(.*\.|_)?(done|ok|ready|success|complete|trg|lock)", re.IGNORECASE)
 _MAX_FLAG_BYTES: Final = 48
 """Some sites rename a finished export to NAME.done, so a flag must also be too short for data."""
+_STANDARD_ERROR: Final = re.compile(r".*\.(err|errors?|stderr)|stderr", re.IGNORECASE)
+"""A script leaves such a file empty if its command has succeeded."""
 
 
 def is_marker(name: PurePath, content: Path) -> bool:
     """Return whether a file holds no input. `name` is its path within a folder or an archive."""
-    is_flag = bool(_FLAG.fullmatch(name.name)) and content.is_file()
-    return is_marker_of_size(name, content.stat().st_size if is_flag else None)
+    needs_size = _FLAG.fullmatch(name.name) or _STANDARD_ERROR.fullmatch(name.name)
+    size = content.stat().st_size if needs_size and content.is_file() else None
+    return is_marker_of_size(name, size)
 
 
 def is_marker_of_size(name: PurePath, size: int | None) -> bool:
     """Return whether a file holds no input. Without a `size`, it is not taken for a flag."""
     if _WORK_FOLDERS.intersection(name.parts) or _NEVER_DATA.fullmatch(name.name):
+        return True
+    if size == 0 and _STANDARD_ERROR.fullmatch(name.name):
         return True
     return bool(_FLAG.fullmatch(name.name)) and size is not None and size <= _MAX_FLAG_BYTES
 

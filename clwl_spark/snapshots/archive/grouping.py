@@ -18,10 +18,16 @@ from typing import Final
 
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.archive.documents import Document, Kind
-from clwl_spark.snapshots.archive.path_times import PathTime, path_time, without_times
+from clwl_spark.snapshots.archive.path_times import (
+    PathTime,
+    above_dated_folder,
+    path_time,
+    without_times,
+)
 
 _ONE_RUN: Final = timedelta(hours=1)
 """A backup script takes at most this long for one queue manager."""
+_ONE_NIGHT: Final = timedelta(hours=20)
 _ONE_ROUND: Final = timedelta(minutes=5)
 """Statuses of different queue managers or commands share a snapshot within this time."""
 _YEAR_OR_MONTH: Final = re.compile(r"(?:^|/)[^/]*20\d\d(?:[-_./]?(?:month=)?\d\d)?$")
@@ -59,8 +65,8 @@ class Entry:
             is_utc = self.path_time.is_utc
         else:
             return datetime.min  # noqa: DTZ901
-        if is_utc and self.zone and self.document.kind == Kind.STATUS:
-            # A status must be put in order with the dumps, whose headers have the local time.
+        if is_utc and self.zone:
+            # It must be put in order with the dumps, whose headers have the local time.
             with suppress(OverflowError):
                 return time.replace(tzinfo=UTC).astimezone(self.zone).replace(tzinfo=None)
         return time
@@ -195,25 +201,51 @@ def as_entries(documents: Iterable[Document], zone: tzinfo | None = None) -> lis
             entry.subjects = (entry.document.method + "".join(entry.document.qmgrs),)
     if len(_split(entries, timedelta.max)) <= 1:
         _mark_series_without_headers(dated)
-    return entries
+    if dumps_among(entries):
+        return entries
+    # The folder that has all files of a single night can be the one that is named after its time.
+    root = above_dated_folder(root)
+    night = [
+        Entry(document, name.removeprefix(root), zone=zone) for document, name in names.items()
+    ]
+    return night if _mark_one_night_without_headers(night) else entries
 
 
 def _mark_series_without_headers(entries: Sequence[Entry]) -> None:
     """Take the files that differ only in their time for dumps, if they list the same objects."""
-    by_name = defaultdict(list)
-    for entry in of_kind(entries, Kind.DEFINITIONS):
-        qmgrs = entry.document.qmgrs
-        name = without_times(entry.path.rpartition("/")[2] if qmgrs else entry.path)
-        by_name[name + "".join(qmgrs)].append(entry)
-    for name, series in by_name.items():
+    for name, series in group_by(of_kind(entries, Kind.DEFINITIONS), _series_name).items():
         methods = [entry.document.method for entry in series if entry.document.method]
         if len(set(methods)) < len(methods):
             for entry in series:
                 entry.subjects = (name,)
 
 
+def _mark_one_night_without_headers(entries: Sequence[Entry]) -> bool:
+    """Take the files that list all objects for dumps, if they are of one run. Return whether so.
+
+    A folder of change scripts spans more time, and one of several nights repeats a file.
+    """
+    definitions = of_kind(entries, Kind.DEFINITIONS)
+    dumps = [entry for entry in definitions if entry.document.method]
+    times = [entry.time for entry in dated_among(definitions)]
+    listed = {
+        (entry.document.qmgrs or entry.path.rpartition("/")[2], entry.document.method)
+        for entry in dated_among(dumps)
+    }
+    if not dumps or len(listed) < len(dumps) or max(times) - min(times) >= _ONE_NIGHT:
+        return False
+    for entry in dumps:
+        entry.subjects = (_series_name(entry),)
+    return True
+
+
+def _series_name(entry: Entry) -> str:
+    qmgrs = entry.document.qmgrs
+    return without_times(entry.path.rpartition("/")[2] if qmgrs else entry.path) + "".join(qmgrs)
+
+
 def group_captures(entries: Sequence[Entry], max_lag: timedelta) -> list[Capture]:
-    """Return the captures, oldest first; none if the documents are all of one time.
+    """Return the captures, oldest first; none if all documents are of one time that they state.
 
     Args:
         max_lag: the longest pause within a capture.
@@ -224,7 +256,8 @@ def group_captures(entries: Sequence[Entry], max_lag: timedelta) -> list[Capture
     has_new_status = any(
         len({entry.document.content for entry in series}) > 1 for series in _status_series(entries)
     )
-    if len(captures) == 1 and not (outdated_dumps(captures[0]) or has_new_status):
+    states_time = any(entry.document.stamp for entry in entries)
+    if len(captures) == 1 and states_time and not (outdated_dumps(captures[0]) or has_new_status):
         return []
     undated = _add_companions(captures, entries, max_lag)
     captures.sort(key=lambda capture: capture.time)

@@ -9,6 +9,7 @@ _TIME: Final = re.compile(
     r"(?<!\d)(20\d\d)(?:[-_./]|/month=)?(\d\d)(?:[-_./]|/day=)?(\d\d)"
     r"(?:[-_T. /]?([01]\d|2[0-3])[-_:.h]?([0-5]\d)(?:[-_:.m]?([0-5]\d))?(Z(?![A-Za-z]))?)?(?!\d)"
 )
+_DATED_FOLDER: Final = re.compile(rf"{_TIME.pattern}[^/]*$")
 
 
 class PathTime(NamedTuple):
@@ -26,6 +27,12 @@ def path_time(path: str) -> PathTime | None:
             stamp = f"{'-'.join(day)}T{hour or '00'}:{minute or '00'}:{second or '00'}"
             return PathTime(datetime.fromisoformat(stamp), bool(hour), bool(utc_mark))
     return None
+
+
+def above_dated_folder(folder: str) -> str:
+    """Return the parent of a folder that is named after a time; any other folder itself."""
+    dated = _DATED_FOLDER.search(folder)
+    return folder[: dated.start()].rpartition("/")[0] if dated else folder
 
 
 def without_times(path: str) -> str:

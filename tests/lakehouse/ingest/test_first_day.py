@@ -4,7 +4,7 @@ import gzip
 import json
 import os
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from shlex import split
 from zoneinfo import ZoneInfo
 
@@ -13,6 +13,7 @@ from support.estates.small_worlds import message
 from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
+from clwl_spark.errors import IngestError
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_time import files_time, usable_start
 from clwl_spark.snapshots.input_files import find_sources
@@ -62,6 +63,11 @@ def test_files_without_a_time_start_when_they_were_modified(tmp_path):
     assert start_of(tmp_path, SCRIPT) == MODIFIED
 
 
+def test_a_dump_from_the_future_is_rejected(tmp_path):
+    with pytest.raises(IngestError, match="future"):
+        start_of(tmp_path, DUMP.replace("2024", "2924"))
+
+
 def test_a_late_dump_starts_before_newer_snapshots(tmp_path):
     assert start_of(tmp_path, DUMP, earlier={"newer": MODIFIED}) == SIX
 
@@ -69,7 +75,7 @@ def test_a_late_dump_starts_before_newer_snapshots(tmp_path):
 @pytest.mark.parametrize(
     ("content", "known"),
     [
-        (DUMP.replace("2024", "2924"), {}),
+        (f"* {datetime.now(UTC) + timedelta(hours=20):%FT%TZ}\n{SCRIPT}", {}),
         (DUMP, {"base": SIX}),
         (DUMP, {"earlier": {"yesterday": SIX}}),
         (SCRIPT, {"earlier": {"yesterday": MODIFIED.replace(day=10)}}),
