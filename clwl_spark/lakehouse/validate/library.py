@@ -3,13 +3,14 @@
 # ruff: noqa: E402  (the telemetry is switched off before the imports)
 # mypy: disable-error-code="attr-defined"
 
-import importlib.util
 import logging
 import os
 import sys
 import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, redirect_stdout
+from importlib import import_module
+from importlib.util import find_spec
 from types import ModuleType
 from typing import Final
 
@@ -26,29 +27,31 @@ _DEFERRED: Final = ("altair", "scipy.sparse", "scipy.stats")
 """Libraries that it imports for only a few expectations. They take a third of its import time."""
 
 
-class _LazyModule(ModuleType):
-    """A module that is executed when one of its attributes is first read.
+class _StandIn(ModuleType):
+    """Takes a module's place, and imports it when one of its attributes is first read.
 
-    In Python 3.11, importlib's LazyLoader counts an `import` statement as such a read.
+    importlib's LazyLoader would stay in `sys.modules`, where the user's own code would find it.
     """
 
     def __getattr__(self, name: str) -> object:
-        self.__class__ = ModuleType  # type: ignore[assignment]
-        if self.__spec__ is not None and self.__spec__.loader is not None:
-            self.__spec__.loader.exec_module(self)
-        return getattr(self, name)
+        self.withdraw()
+        return getattr(import_module(self.__name__), name)
+
+    def withdraw(self) -> None:
+        if sys.modules.get(self.__name__) is self:
+            del sys.modules[self.__name__]
 
 
-def _defer_import(name: str) -> None:
-    spec = importlib.util.find_spec(name)
-    if spec is None or name in sys.modules:
-        return
-    module = importlib.util.module_from_spec(spec)
-    module.__class__ = _LazyModule
-    sys.modules[name] = module
-    parent, _, child = name.rpartition(".")
-    if parent:
-        setattr(sys.modules[parent], child, module)
+@contextmanager
+def _deferring_imports() -> Iterator[None]:
+    """Give stand-ins for `_DEFERRED` to the modules that are imported in the block."""
+    with ExitStack() as stack:
+        # Without Great Expectations these may be missing too, and it is what has to be installed.
+        for name in _DEFERRED if find_spec("great_expectations") else ():
+            if name not in sys.modules:
+                sys.modules[name] = stand_in = _StandIn(name)
+                stack.callback(stand_in.withdraw)
+        yield
 
 
 def _is_clwl_process() -> bool:
@@ -57,13 +60,9 @@ def _is_clwl_process() -> bool:
     return getattr(entry_point, "__globals__", {}).get("__package__") == "clwl_spark"
 
 
-# Stand-ins save the command over a second, but must never replace a module in someone's notebook.
-# Without Great Expectations these may be missing too, and it is what has to be installed.
-if _is_clwl_process() and importlib.util.find_spec("great_expectations"):
-    for _name in _DEFERRED:
-        _defer_import(_name)
+with _deferring_imports():
+    import great_expectations as gx
 
-import great_expectations as gx
 from great_expectations.checkpoint import ActionContext, CheckpointResult, UpdateDataDocsAction
 from great_expectations.core import (
     ExpectationSuiteValidationResult,

@@ -13,9 +13,8 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from functools import partial
 from operator import itemgetter
-
-from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.algorithm.shares import nearest_weights
@@ -31,9 +30,10 @@ from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.paths.verdicts import assess
 from clwl_spark.rows import Row, group_by
-from clwl_spark.snapshots.views import DEFAULT_OBSERVER, TopologyFrames
-from clwl_spark.tables import CLUSTER_CHANNELS
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
+from clwl_spark.tools.explain.sender import defined_or_displayed
 from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT
 
 Channel = tuple[str, str]
@@ -119,7 +119,7 @@ def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Ad
     snapshot_id = paths.network.snapshot_id
     request = put.request(snapshot_id)
     # New weights also affect the sender's other puts that can reach these hosts.
-    reaching = _puts_reaching(paths.network.topology, put.qmgr, list(ratio))
+    reaching = _puts_reaching(paths.network.snapshot, put.qmgr, list(ratio))
     puts = list(dict.fromkeys([put, *reaching]))
     before = _first_hop_shares(paths, puts)
 
@@ -257,24 +257,24 @@ def parse_share_ratio(text: str) -> dict[str, int]:
     return by_qmgr
 
 
-def _puts_reaching(topology: TopologyFrames, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
+def _puts_reaching(snapshot: Snapshot, qmgr: str, hosts: Sequence[str]) -> list[PutVolume]:
     """List the puts on `qmgr` whose messages may go to one of the queue managers in `hosts`.
 
     They are to the hosts' cluster queues and routed topics, and to the sender's own aliases and
     remote queues. A queue manager alias is given as the object queue manager.
     """
-    of_hosts = (F.col(c.CLUSTER) != "") & F.col(c.QMGR).isin(*hosts)
-    of_sender = (F.col(c.QMGR) == qmgr) & (F.col(c.QTYPE) != QueueType.QLOCAL.value)
-    is_seen = F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, qmgr)
-    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.col(c.RNAME) == "")
-    queues = topology.queues.where(is_seen & (of_hosts | of_sender)).select(
-        c.QUEUE, F.when(is_alias, F.col(c.QUEUE)).otherwise(""), F.lit(ObjectType.QUEUE.value)
-    )
-    is_routed = F.col(c.CLROUTE) == ClusterRoute.TOPICHOST.value
-    topics = topology.topics.where(is_seen & of_hosts & is_routed).select(
-        c.TOPICSTR, F.lit(""), F.lit(ObjectType.TOPIC.value)
-    )
-    return [PutVolume(qmgr, *row) for row in sorted(queues.union(topics).distinct().collect())]
+    rows_of = partial(defined_or_displayed, snapshot, qmgr, column=c.QMGR)
+    shared = [row for row in rows_of(QUEUES, values=hosts) if row[c.CLUSTER]]
+    own = [row for row in rows_of(QUEUES, values=[qmgr]) if row[c.QTYPE] != QueueType.QLOCAL]
+    names = set()
+    for queue in shared + own:
+        is_qmgr_alias = queue[c.QTYPE] == QueueType.QREMOTE and not queue[c.RNAME]
+        object_qmgr = queue[c.QUEUE] if is_qmgr_alias else ""
+        names.add((queue[c.QUEUE], object_qmgr, ObjectType.QUEUE.value))
+    for topic in rows_of(TOPICS, values=hosts):
+        if topic[c.CLUSTER] and topic[c.CLROUTE] == ClusterRoute.TOPICHOST:
+            names.add((topic[c.TOPICSTR], "", ObjectType.TOPIC.value))
+    return [PutVolume(qmgr, *put_names) for put_names in sorted(names)]
 
 
 def _current_weights(plan: PutPlan, put: PutVolume) -> dict[Channel, int]:

@@ -90,7 +90,9 @@ class AdviseOptions(flags.ReplayOptions):
 
 def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
     """Return CLWLWGHT values for a wanted message split, or the MQSC for a new queue host."""
+    from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.model import Put
+    from clwl_spark.routing.paths.network import open_network
     from clwl_spark.routing.paths.put_volume import PutVolume
     from clwl_spark.tools.advise.in_lake import advise_weights_in_lake
     from clwl_spark.tools.advise.new_host import advise_new_host
@@ -98,9 +100,8 @@ def run(context: Context, options: AdviseOptions) -> Advice | NewHost:
     snapshot_id = context.snapshot(options.snapshot, options.at)
     if options.want is None:
         put = Put(options.qmgr, options.object_name, options.object_qmgr)
-        return advise_new_host(
-            context.lake, put, str(options.add_host), snapshot_id, context.rule_set()
-        )
+        paths = Paths(open_network(context.lake, snapshot_id), context.rule_set())
+        return advise_new_host(paths, put, str(options.add_host))
     volume = PutVolume(options.qmgr, options.object_name)
     return advise_weights_in_lake(context, snapshot_id, volume, options.want)
 

@@ -21,28 +21,22 @@ from itertools import chain, count
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
-
 from clwl_spark.errors import UsageError
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import RECENTLY_USED
 from clwl_spark.mq.vocabulary import CHANNEL_NAME_LENGTH, NAME_LENGTH, End, QmType, QueueType
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.model import MAX_HOPS, Put
 from clwl_spark.routing.paths.network import open_network
-from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.paths.visits import walk_hops
 from clwl_spark.rows import Row, group_by
-from clwl_spark.snapshots.snapshot import read_checked_topology
-from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import VIEWER, local_rows
-from clwl_spark.spark.frames import collect_dicts
-from clwl_spark.tables import CLUSTER_SENDERS
+from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.views import check_qmgr
+from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explain.wording import elimination_reasons
 from clwl_spark.tools.shared.mqsc.changes import apply_changes
-from clwl_spark.tools.trace.trace import Trace, TraceRequest, trace
 
 _MAX_LISTED_HOSTS: Final = 4
 RANKING_ATTRIBUTES: Final = (("CLWLRANK", c.CLWLRANK), ("CLWLPRTY", c.CLWLPRTY))
@@ -106,12 +100,14 @@ class CurrentPath:
         names: the queue and queue manager names that are resolved on the path.
         others: the other queue managers on the path.
         asked_qmgr: the put's object queue manager, which may be blank.
+        clusters: those through which messages reach the hosts.
     """
 
     hosts: frozenset[str]
     names: frozenset[str]
     others: frozenset[str]
     asked_qmgr: str = ""
+    clusters: frozenset[str] = frozenset()
 
     def definitions_on(self, qmgrs: Collection[str], rows: Iterable[Row]) -> list[Row]:
         """Select the definitions that some queue managers have for the names on the path."""
@@ -468,22 +464,22 @@ def _connect_to_repository(
 _NOT_SEEN_AS_HOST: Final = "no queue manager on the route sees it as a host"
 
 
-def simulate_new_host(
-    lake: TableSource, request: TraceRequest, new: str, commands: Sequence[str]
+def _simulate_new_host(
+    before: Paths, put: Put, new: str, commands: Sequence[str]
 ) -> tuple[float, str]:
     """Simulate MQSC on a queue's new host; return its share of a put's messages, and why if 0.
 
     Raises:
         InputError: MQ would reject a command.
     """
-    snapshot_id = str(request.snapshot_id)
-    changed = lake
+    snapshot = before.network.snapshot
     if commands:
         # The first line is runmqsc's banner, which tells the parser where the commands run.
         script = "\n".join([f"Starting MQSC for queue manager {new}.", *commands, ""])
-        changed = apply_changes(lake, snapshot_id, (), {"new_host.mqsc": script}).changed
-    paths = Paths(open_network(changed, snapshot_id, request.links), request.ladder)
-    flow = paths.flow(request.place, request.most_hops)
+        scripts = {"new_host.mqsc": script}
+        snapshot = apply_changes(snapshot, snapshot.snapshot_id, (), scripts).changed
+    paths = Paths(open_network(snapshot, snapshot.snapshot_id), before.rule_set)
+    flow = paths.flow(put)
     # `eventual` has the endings once any stopped channels run again.
     share = sum(
         ending_share
@@ -557,15 +553,7 @@ class NewHost:
         }
 
 
-def advise_new_host(
-    lake: TableSource,
-    put: Put,
-    new: str,
-    snapshot_id: str,
-    rules: RuleSet,
-    *,
-    tries: bool = True,
-) -> NewHost:
+def advise_new_host(paths: Paths, put: Put, new: str, *, tries: bool = True) -> NewHost:
     """Return what queue manager `new` needs in order to host the queue that a put reaches.
 
     It need not be in the snapshot. With `tries`, the steps are simulated to find its share.
@@ -574,9 +562,9 @@ def advise_new_host(
         UsageError: the put reaches no queue, or `new` already hosts it.
         UnknownQueueManagerError: the putting queue manager is not in the snapshot.
     """
-    request = TraceRequest(put, snapshot_id, rules)
-    traced = trace(lake, request)
-    path = _current_path(traced)
+    snapshot_id = paths.network.snapshot_id
+    check_qmgr(put.qmgr, paths.network.defined, snapshot_id)
+    path = _current_path(paths, put)
     if not path.hosts:
         raise UsageError(
             f"a put to {put.object_name} on {put.qmgr} does not reach a queue in snapshot "
@@ -587,79 +575,73 @@ def advise_new_host(
             f"{new} already hosts the queue (current hosts: {', '.join(sorted(path.hosts))}). Name "
             "a different queue manager as the new host"
         )
-    proposal = _propose(lake, traced, path, new, snapshot_id)
+    proposal = _propose(paths.network.snapshot, put, path, new)
     # The steps on other queue managers leave a decision open, so they cannot be simulated.
     if not tries or proposal.on_others:
         return proposal
     mqsc = [need.command for need in proposal.on_new if need.command]
-    share, why = simulate_new_host(lake, request, new, mqsc)
+    share, why = _simulate_new_host(paths, put, new, mqsc)
     return replace(proposal, share=share, why_nothing=why)
 
 
-def _propose(
-    lake: TableSource, traced: Trace, path: CurrentPath, new: str, snapshot_id: str
-) -> NewHost:
+def _propose(snapshot: Snapshot, put: Put, path: CurrentPath, new: str) -> NewHost:
     """Return the steps on the new host and elsewhere, without simulating them."""
-    topology = read_checked_topology(lake, [snapshot_id])
-    on_path = topology.queues.where(F.col(c.QUEUE).isin(sorted(path.names)))
-    queues = _owners_rows(on_path, c.QUEUE)
-    queue_clusters = _clusters_of(path.definitions_on(path.hosts, queues))
+    queues = _own_rows(snapshot, QUEUES, {*path.hosts, *path.others, new})
     # If the queue is not shared, the new host joins the clusters by which messages reach it now.
-    clusters = queue_clusters or {
-        route[c.CLUSTER]
-        for hop in traced.hops
-        for route in hop.routes
-        if not route[c.IS_LOCAL] and route[c.DEST_QMGR] in path.hosts
-    }
+    clusters = _clusters_of(path.definitions_on(path.hosts, queues)) or path.clusters
 
-    is_relevant = F.col(c.CLUSTER).isin(sorted(clusters)) | (F.col(c.QMGR) == new)
-    receivers = _owners_rows(topology.cluster_channels.where(is_relevant), c.CHANNEL)
-    all_senders = lake.read_or_empty(CLUSTER_SENDERS.name, c.SNAPSHOT_ID, [snapshot_id])
-    senders = collect_dicts(all_senders.where((F.col(c.QMGR) == new) & (F.col(c.CLUSTER) != "")))
+    members = snapshot.lookup(CLUSTER_CHANNELS, c.CLUSTER, sorted(clusters))
+    # Values are copied only from the hosts and full repositories. Other members give only names.
+    repositories = {row[c.QMGR] for row in members if row[c.QMTYPE] == QmType.REPOS}
+    models = {*path.hosts, *repositories, new}
+    receivers = [row for row in members if row[c.QMGR] not in models] + [
+        row
+        for row in _own_rows(snapshot, CLUSTER_CHANNELS, models)
+        if row[c.CLUSTER] in clusters or row[c.QMGR] == new
+    ]
+    senders = [row for row in snapshot.lookup(CLUSTER_SENDERS, c.QMGR, [new]) if row[c.CLUSTER]]
     on_new = [
         *channel_needs(new, path.hosts, clusters, receivers, senders),
         *queue_needs(path, queues, new),
     ]
     on_others = needs_elsewhere(path, queues)
-    members = {row[c.QMGR] for row in receivers}
     changed = {new, *(need.qmgr for need in on_others)}
     return NewHost(
         new=new,
-        place=traced.request.place,
-        snapshot_id=snapshot_id,
+        place=put,
+        snapshot_id=snapshot.snapshot_id,
         design=classify_design(path, queues),
         hosts=sorted(path.hosts),
         on_new=[
             same[0] for same in group_by(on_new, lambda need: need.command or need.why).values()
         ],
         on_others=on_others,
-        unchanged=len(members - changed),
+        unchanged=len({row[c.QMGR] for row in members} - changed),
     )
 
 
-def _owners_rows(table: DataFrame, name: str) -> list[Row]:
-    """Collect queues or channels as their owners define or display them, sorted by owner.
-
-    `name` is the column with the object's name.
-    """
-    owners = table.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    rows = collect_dicts(local_rows(owners, table, (name, c.CLUSTER)))
-    return sorted(rows, key=itemgetter(c.QMGR, name, c.CLUSTER))
+def _own_rows(snapshot: Snapshot, table: Table, qmgrs: Iterable[str]) -> list[Row]:
+    """Return the queues or CLUSRCVRs of some queue managers, each as its owner sees it."""
+    return [row for qmgr in sorted(qmgrs) for row in _rows_of(qmgr, snapshot.seen_by(qmgr, table))]
 
 
-def _current_path(traced: Trace) -> CurrentPath:
-    ends = [end for end in traced.ends if end.end == End.QUEUE]
+def _current_path(paths: Paths, put: Put) -> CurrentPath:
+    """Follow a put to its queues, even past a stopped channel."""
+    paths.explore([put])
+    puts, _ = walk_hops(put, lambda place: paths.flow_hops[place].hop.onward, MAX_HOPS)
+    hops = [paths.flow_hops[place].hop for place in puts]
+    ends = [end for hop in hops for end, _ in hop.endings if end.end == End.QUEUE]
     hosts = frozenset(end.qmgr for end in ends)
     names = {end.object_name for end in ends}
-    visited = set()
-    for hop in traced.hops:
+    for hop in hops:
         names |= {hop.place.object_name, hop.place.object_qmgr}
         for entry in hop.plan[c.RESOLUTION_PATH] or ():
             names.update(entry.split("@"))  # An entry can have the form QUEUE@QMGR.
-        visited.add(hop.place.qmgr)
+    remote = [route for hop in hops for route in hop.routes if not route[c.IS_LOCAL]]
     return CurrentPath(
         hosts=hosts,
         names=frozenset(names - {"", *hosts}),
-        others=frozenset(visited - hosts),
-        asked_qmgr=traced.request.place.object_qmgr,
+        others=frozenset(place.qmgr for place in puts) - hosts,
+        asked_qmgr=put.object_qmgr,
+        clusters=frozenset(route[c.CLUSTER] for route in remote if route[c.DEST_QMGR] in hosts),
     )

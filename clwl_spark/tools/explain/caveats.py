@@ -15,26 +15,17 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import Final
 
-from pyspark.sql import DataFrame
-from pyspark.sql import Row as SparkRow
-from pyspark.sql import functions as F
-from pyspark.sql.types import LongType, StringType, StructField, StructType
-
-from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import (
     QSG_TRANSMIT_QUEUE,
-    SCTQ,
     STATUS_TIERS,
     TIER_OF_WAITING,
     ObjectType,
     PlanKind,
     QueueType,
-    Reach,
     Reason,
     StreamQuality,
-    Via,
     WildcardOperation,
 )
 from clwl_spark.routing.paths.caches import records_used_by
@@ -44,170 +35,20 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.put_plans import (
     UNKNOWN_NAME_REASONS,
     PlannedPut,
-    PutPlan,
     describe_queue,
     topic_string,
 )
 from clwl_spark.routing.paths.repositories import repository_problem
-from clwl_spark.routing.planning.put_authority import PutPermission, put_permissions
-from clwl_spark.routing.planning.topic_tree import REACH, STRING, scopes_with_origin
-from clwl_spark.routing.planning.topics import matching_topics, select_publications
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.caveats import Caveat, caveats_for
-from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import (
-    DEFAULT_OBSERVER,
-    VIEW_KEY,
-    VIEWER,
-    TopologyFrames,
-    describe_viewers,
-)
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import (
-    AUTHORITIES,
     CHANNEL_STATUS,
     CLUSTER_CHANNELS,
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
-    QUEUES,
     TOPICS,
 )
 from clwl_spark.tables import columns as c
-
-
-def authority_note(lake: TableSource, put: Request, answer: PutPlan) -> str:
-    """Return a note on which authority profiles apply to a put, or "" if that is unknown.
-
-    A put to a cluster queue that has no local definition is checked on
-    SYSTEM.CLUSTER.TRANSMIT.QUEUE, whichever transmission queue its channel uses.
-
-    Source: CONTRACT, "What MQ's texts become", 13; the sources on transmission queues and aliases.
-    """
-    is_put = put.object_type == ObjectType.QUEUE and put.via == Via.LOCAL
-    if not is_put or answer.plan[c.REASON] != 0 or not lake.exists(AUTHORITIES.name):
-        return ""
-    rows = lake.rows(AUTHORITIES.name, c.QMGR, [put.qmgr])
-    records = [row for row in rows if row[c.SNAPSHOT_ID] == put.snapshot_id]
-    if not records:
-        return ""
-    name, why = _authority_object(lake, put, answer)
-    profiles = _profiles_text(put_permissions(records, name))
-    return f"put authority is checked on {name}, {why}: {profiles}"
-
-
-def _authority_object(lake: TableSource, put: Request, answer: PutPlan) -> tuple[str, str]:
-    """Return the object on which MQ checks put authority, and the reason as text.
-
-    SCTQ is SYSTEM.CLUSTER.TRANSMIT.QUEUE.
-    """
-    is_named = put.object_qmgr not in ("", put.qmgr)
-    if not is_named and _defines_queue(lake, put):
-        return put.object_name, f"which {put.qmgr} defines"
-    if answer.plan[c.KIND] == PlanKind.LOCAL:
-        return answer.plan[c.RESOLVED_OBJECT], "a local queue"
-    if answer.plan[c.KIND] == PlanKind.XMITQ:
-        target = put.object_qmgr or put.object_name
-        return answer.plan[c.XMITQ], f"the transmission queue to {target}"
-    if is_named:
-        return SCTQ, f"because {put.qmgr} has no local definition for {put.object_qmgr}"
-    return SCTQ, f"because {put.qmgr} has no local definition of the queue"
-
-
-def _defines_queue(lake: TableSource, put: Request) -> bool:
-    """Return whether a put's queue is defined on its own queue manager, except as a QMGR alias."""
-    is_alias = (F.col(c.QTYPE) == QueueType.QREMOTE.value) & (F.coalesce(c.RNAME, F.lit("")) == "")
-    is_own_definition = (
-        (F.col(c.QMGR) == put.qmgr)
-        & (F.col(c.QUEUE) == put.object_name)
-        & F.col(c.OBSERVER).isin(DEFAULT_OBSERVER, put.qmgr)
-    )
-    queues = lake.read_or_empty(QUEUES.name, c.SNAPSHOT_ID, [put.snapshot_id])
-    return not queues.where(is_own_definition & ~F.coalesce(is_alias, F.lit(False))).isEmpty()
-
-
-def _profiles_text(puts: Sequence[PutPermission]) -> str:
-    by_profile: dict[tuple[str, bool], list[str]] = {}
-    for put in puts:
-        who = f"{put.entity_type.lower()} {put.entity}"
-        by_profile.setdefault((put.profile, put.may_put), []).append(who)
-    parts = [
-        f"profile {profile} {'allows' if may_put else 'does not allow'} {', '.join(names)} to put"
-        for (profile, may_put), names in sorted(by_profile.items())
-    ]
-    return "; ".join(parts) or "no profile matches, so only administrators can put"
-
-
-_PUBLICATION_SCHEMA: Final = StructType(
-    [
-        StructField(c.PLAN_ID, LongType()),
-        *(StructField(VIEWER if column == c.QMGR else column, StringType()) for column in REQUEST),
-    ]
-)
-
-
-def local_publication_note(put: Request, answer: PutPlan, topology: TopologyFrames) -> str:
-    """Explain why a publication stays on its queue manager; "" if it leaves, or for a queue.
-
-    Source: SEMANTICS 9, P17, P18, P38, P39.
-    """
-    string = topic_string(answer.plan)
-    stays_local = answer.plan[c.KIND] == PlanKind.LOCAL and answer.plan[c.REASON] == 0
-    if string is None or not stays_local:
-        return ""
-    # The put is to an alias of a topic, so continue with the topic string that it resolves to.
-    if put.object_type != ObjectType.TOPIC:
-        put = Request(put.snapshot_id, put.qmgr, ObjectType.TOPIC.value, string)
-    if put.scope == Reach.QMGR:
-        return f"scope QMGR: only subscribers on {put.qmgr} receive the publication"
-    publication = frame_from_rows(topology.queues.sparkSession, [(0, *put)], _PUBLICATION_SCHEMA)
-    views = describe_viewers(publication.select(*VIEW_KEY), topology)
-    if put.via == Via.LOCAL and (note := _pubscope_note(put, publication, views, topology)):
-        return note
-    topics = matching_topics(select_publications(publication), views, topology)
-    return _no_route_note(put, topics.collect())
-
-
-def _pubscope_note(
-    put: Request, publication: DataFrame, views: DataFrame, topology: TopologyFrames
-) -> str:
-    """Name the topic object whose PUBSCOPE(QMGR) keeps a publication local; "" if none does.
-
-    `publication` is the put as a DataFrame of one row, and `views` says which objects its queue
-    manager sees. In the result of `scopes_with_origin`, REACH is the effective scope.
-    """
-    strings = publication.withColumnRenamed(c.OBJECT_NAME, STRING).select(*VIEW_KEY, STRING)
-    rows = scopes_with_origin(strings, views, topology, c.PUB_SCOPE).collect()
-    if not rows or rows[0][REACH] != Reach.QMGR:
-        return ""
-    topic = rows[0]
-    where = f"in cluster {topic[c.CLUSTER]}" if topic[c.CLUSTER] else "not shared"
-    return (
-        f"topic {topic[c.TOPIC]} on {topic[c.QMGR]} ({where}) has PUBSCOPE(QMGR): only subscribers "
-        f"on {put.qmgr} receive the publication"
-    )
-
-
-def _no_route_note(put: Request, topics: Sequence[SparkRow]) -> str:
-    """Explain why no other queue manager gets a publication although its scope is ALL.
-
-    `topics` are the topic objects that match its topic string. `is_shared` marks a cluster topic,
-    and `is_host_routed` one with CLROUTE(TOPICHOST).
-    """
-    topics = [row for row in topics if row["is_shared"]]
-    if not topics:
-        return f"{put.qmgr}'s clusters have no topic object at or above {put.object_name}"
-    topic = topics[0][c.TOPIC]
-    if not topics[0]["is_host_routed"]:
-        return (
-            f"topic {topic} is CLROUTE(DIRECT), and no other queue manager subscribes cluster-wide"
-        )
-    if put.via == Via.CLUSTER:
-        return (
-            f"the publication arrived over a cluster channel and stays on {put.qmgr}, a topic host "
-            f"of {topic}"
-        )
-    return f"{put.qmgr} is itself a topic host of {topic}, so it does not choose one"
-
 
 _MAX_HOSTS: Final = 20
 """With more destinations, their own repository channels are left to `clwl lint`."""
@@ -392,7 +233,7 @@ def _names_in_any_case(put: PlannedPut) -> Iterator[tuple[str, str, Iterable[Row
     in_any_case = partial(put.index.lookup, any_case=True)
     if put.plan[c.OBJECT_TYPE] == ObjectType.TOPIC:
         # A publication that stays local may have missed a cluster topic that differs in case.
-        strings = _topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
+        strings = topic_levels(put) if put.plan[c.KIND] == PlanKind.LOCAL else []
         for string in strings:
             yield "topic string", string, in_any_case(TOPICS, c.TOPICSTR, [string]), c.TOPICSTR
         return
@@ -543,12 +384,13 @@ def _involved_objects(put: PlannedPut) -> Iterator[tuple[str, str, str]]:
 
 def _topics_above(put: PlannedPut) -> list[Row]:
     """Return the topic objects that the sender sees at and above the published topic string."""
-    topics = put.index.lookup(TOPICS, c.TOPICSTR, _topic_levels(put))
+    topics = put.index.lookup(TOPICS, c.TOPICSTR, topic_levels(put))
     clusters = put.index.clusters(put.qmgr)
     return [topic for topic in topics if topic[c.QMGR] == put.qmgr or topic[c.CLUSTER] in clusters]
 
 
-def _topic_levels(put: PlannedPut) -> list[str]:
+def topic_levels(put: PlannedPut) -> list[str]:
+    """Return the published topic string and those above it; none for a put to a queue."""
     string = topic_string(put.plan)
     return [] if string is None else list(accumulate(string.split("/"), "{}/{}".format))
 

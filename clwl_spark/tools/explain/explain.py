@@ -13,7 +13,6 @@ from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any, Final
 
-from pyspark.sql import functions as F
 from pyspark.sql.types import LongType, StringType, StructField, StructType
 
 from clwl_spark.checks.snapshot import flow_findings
@@ -21,7 +20,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.store.history import table_states
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import NEWEST, RECENTLY_USED, Semantics
-from clwl_spark.mq.vocabulary import Bind, ObjectType, PlanKind, Reach, Via
+from clwl_spark.mq.vocabulary import Bind, ObjectType, Reach, Via
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
 from clwl_spark.routing.paths.failure_findings import put_failures
@@ -31,7 +30,6 @@ from clwl_spark.routing.paths.later_hops import with_later_hops
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Links, open_network
 from clwl_spark.routing.paths.put_plans import (
-    UNKNOWN_NAME_REASONS,
     PlannedPut,
     PutPlan,
     candidate_order,
@@ -54,17 +52,8 @@ from clwl_spark.rows import Row, json_list, optional_json, pick
 from clwl_spark.rules.marking import Rule, keep_most_recently_used
 from clwl_spark.snapshots.catalog import SnapshotCatalog, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.snapshots.history_resets import consecutive_pairs
-from clwl_spark.snapshots.snapshot import Memo, Snapshot, is_in
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import (
-    DEFAULT_OBSERVER,
-    TopologyFrames,
-    incomplete_repository_views,
-    observers_by_table,
-    repositories_to_ask,
-    repository_clusters,
-)
 from clwl_spark.spark.frames import collect_dicts, frame_from_rows
 from clwl_spark.tables import (
     BALANCE_HISTORY,
@@ -76,13 +65,19 @@ from clwl_spark.tables import (
     XMITQ_LINKS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.explain.caveats import authority_note, collect_caveats, local_publication_note
+from clwl_spark.tools.explain.caveats import collect_caveats
+from clwl_spark.tools.explain.sender import (
+    authority_note,
+    cluster_view,
+    count_history_resets,
+    first_open_note,
+    local_publication_note,
+    view_note,
+)
 from clwl_spark.tools.explain.wording import with_reasons
 from clwl_spark.tools.shared.fixes import FixCheck, simulate_fixes
 
 _LAST_HISTORY: Final = "the history after the last routed batch"
-_MAX_CACHED_SENDERS: Final = 500
-_VIEW_TABLES: Final = ("cluster_channels", "queues", "topics")
 _SENDER_FIELDS: Final = (StructField(c.QMGR, StringType()), StructField(c.CLWLMRUC, LongType()))
 
 
@@ -131,6 +126,7 @@ class Explanation:
         fix_check: the simulated result of the suggested MQSC, if there is any.
         findings: the faults on the whole path, with the keys that `diagnose` gives them.
         excluded: the matching subscriptions that a scope keeps a publication from.
+        later_failures: those of `warnings` that report a failure on another queue manager.
     """
 
     request: ExplainRequest
@@ -147,6 +143,7 @@ class Explanation:
     fix_check: FixCheck | None = None
     findings: Sequence[Finding] = ()
     excluded: Sequence[ExcludedSubscription] = ()
+    later_failures: Sequence[str] = ()
 
     @property
     def assessment(self) -> Assessment:
@@ -177,29 +174,6 @@ class Explanation:
         }
 
 
-@dataclass(frozen=True, slots=True)
-class SenderDetails:
-    """Facts about the putting queue manager that the plan does not contain.
-
-    Attributes:
-        reset_epoch: the number of known resets of its history, up to the snapshot.
-        is_defined: the snapshot contains its own definitions.
-        asks: the full repositories that it asks about unknown names; itself if it is one.
-        view: as in `Explanation`.
-        authority: the result of `authority_note`.
-        partly: the tables for which its own view is used although it is incomplete.
-        stays: the result of `local_publication_note`.
-    """
-
-    reset_epoch: int
-    is_defined: bool
-    asks: Sequence[str] = ()
-    view: Mapping[str, str] = field(default_factory=dict)
-    authority: str = ""
-    partly: Sequence[str] = ()
-    stays: str = ""
-
-
 def explain(lake: TableSource, request: ExplainRequest) -> Explanation:
     """Explain where a put's messages go. The lake need not have been routed.
 
@@ -220,62 +194,75 @@ def explain_with_paths(
 ) -> Explanation:
     """Explain where a put goes and why, reusing the snapshot and cached routes in `paths`."""
     snapshot = paths.network.snapshot
-    put = planning_request(request, snapshot.snapshot_id)
+    key = planning_request(request, snapshot.snapshot_id)
     # `paths` always plans such a publication as a later hop, but here it is the first hop, which
     # can have another plan. So it is planned separately.
-    if put.object_type == ObjectType.TOPIC and bool(put.object_qmgr):
-        answer = plan_requests([put], snapshot.topology_for([put]), paths.rule_set)[put]
+    if key.object_type == ObjectType.TOPIC and bool(key.object_qmgr):
+        answer = plan_requests([key], snapshot.topology_for([key]), paths.rule_set)[key]
     else:
-        answer = paths.plans_of([put])[put]
-    return build_explanation(request, answer, _sender_details(paths, catalog, put, answer), paths)
+        answer = paths.plans_of([key])[key]
+    flow = paths.flow(Put.of(key, str(request.bind), request.length))
+    answer = _apply_recent_use(snapshot, request, answer)
+    plan = {**answer.plan, c.RESET_EPOCH: count_history_resets(snapshot, catalog, request.qmgr)}
+    put = PlannedPut(snapshot, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
 
-
-def _sender_details(
-    paths: Paths, catalog: SnapshotCatalog, put: Request, plan: PutPlan
-) -> SenderDetails:
-    """Collect the background on the putting queue manager that `clwl explain` reports.
-
-    That is its cluster cache, full repositories, resets of its balancing counters and put
-    authority. Some of the queries are cached in the snapshot.
-    """
-    snapshot = paths.network.snapshot
-    qmgr = put.qmgr
-    snapshot_id = put.snapshot_id
-    sender_cache = snapshot.memo.get("senders", lambda: Memo(_MAX_CACHED_SENDERS))
-    topology = snapshot.topology_for([put])
-
-    def has_own_view(table: str) -> bool:
-        """Return whether the sender's own DISPLAY output shows other queue managers' objects."""
-        seen = snapshot.names(table, c.QMGR, lambda col: is_in(col(c.OBSERVER), [qmgr]))
-        return bool(seen - {qmgr})
-
-    def of_qmgr() -> tuple[int, dict[str, str], tuple[str, ...]]:
-        """Return the sender's number of resets, whose view it uses, and its incomplete tables."""
-        view = dict.fromkeys(_VIEW_TABLES, DEFAULT_OBSERVER)
-        if any(map(has_own_view, _VIEW_TABLES)):
-            view = observers_by_table(qmgr, snapshot_id, topology)
-        epoch = count_history_resets(snapshot, qmgr, catalog.valid_up_to(snapshot_id))
-        return epoch, view, incomplete_repository_views(qmgr, snapshot_id, topology, view)
-
-    epoch, view, incomplete = sender_cache.get(qmgr, of_qmgr)
-    clusters = frozenset(candidate[c.INSTANCE_CLUSTER] for candidate in plan.candidates)
-    # The repositories that the sender asks depend only on these values, so puts can share the
-    # result.
-    lookup_key = (qmgr, plan.plan[c.FIRST_OPEN], clusters)
-    return SenderDetails(
-        reset_epoch=epoch,
-        is_defined=qmgr in snapshot.qmgrs(),
-        asks=sender_cache.get(
-            lookup_key, lambda: first_open_repositories(plan.plan, clusters, topology)
+    caveat_notes, caveat_warnings = collect_caveats([put])
+    findings = flow_findings(paths, flow)
+    readers = readers_for_put(put)
+    excluded = excluded_subscriptions(paths, flow)
+    view = cluster_view(snapshot, request.qmgr)
+    later_failures = [
+        f"messages are {ending.phrase}: {ending.detail}"
+        for ending, _ in flow.ranked()
+        if ending.is_harm and ending.qmgr != request.qmgr
+    ]
+    is_defined = request.qmgr in snapshot.qmgrs()
+    warnings = []
+    if put.reason and not is_defined:
+        warnings.append(
+            f"snapshot {snapshot.snapshot_id} has no definitions of queue manager {request.qmgr}. "
+            "Check the name (names are case-sensitive), or ingest its definitions"
+        )
+    warnings += [
+        *caveat_warnings,
+        *later_failures,
+        *(finding.summary for finding in findings if finding.impact == Impact.RISK),
+        *reader_warnings(readers),
+    ]
+    notes = [
+        first_open_note(put),
+        local_publication_note(put),
+        _recent_use_note(request, answer),
+        view_note(put, view),
+        authority_note(put),
+        *caveat_notes,
+        *reader_notes(snapshot, readers),
+        *(subscription.text for subscription in excluded),
+    ]
+    algorithm = request.semantics.algorithm
+    # Callers may modify the rows, and the plan is cached, so they get copies.
+    return Explanation(
+        excluded=excluded,
+        request=request,
+        plan=pick(plan, ROUTE_PLANS.names),
+        candidates=with_reasons(
+            answer.candidates, ROUTE_CANDIDATES.names, request.qmgr, request.via, algorithm
         ),
-        view=dict(view),
-        authority=authority_note(snapshot, put, plan),
-        partly=incomplete,
-        stays=local_publication_note(put, plan, topology),
+        routes=[dict(route) for route in answer.routes],
+        flow=flow,
+        findings=findings,
+        warnings=warnings,
+        later_failures=later_failures,
+        notes=list(filter(None, notes)),
+        view=view,
+        causes=put_failures(put),
+        misses_in_cluster=is_defined and put.misses_in_cluster,
+        readers=readers,
+        fix_check=simulate_fixes(paths, [flow]),
     )
 
 
-def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
+def _apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan) -> PutPlan:
     """Mark the candidate routes that CLWLMRUC (rule 15) eliminates, given the sender's recent use.
 
     The routes and their long-run shares do not change.
@@ -305,77 +292,11 @@ def apply_recent_use(lake: TableSource, request: ExplainRequest, answer: PutPlan
     return replace(answer, candidates=sorted(candidates, key=candidate_order))
 
 
-def first_open_repositories(
-    plan: Row, found_in: frozenset[str], topology: TopologyFrames
-) -> list[str]:
-    """Return the full repositories that a sender asks about an uncached name; [] if it is cached.
-
-    A sender that is a full repository of all the candidates' clusters (`found_in`) answers itself.
-    """
-    # FIRST_OPEN is true if the plan relies on a name that the sender has not cached yet.
-    if not plan[c.FIRST_OPEN]:
-        return []
-    if found_in and found_in <= repository_clusters(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology):
-        return [plan[c.QMGR]]
-    return repositories_to_ask(plan[c.QMGR], plan[c.SNAPSHOT_ID], topology)
-
-
-def build_explanation(
-    request: ExplainRequest, answer: PutPlan, sender: SenderDetails, paths: Paths
-) -> Explanation:
-    """Build the result of `clwl explain`: a put's routes, path, warnings, failures and readers.
-
-    `answer` is the plan of the put's first hop.
-    """
-    snapshot = paths.network.snapshot
-    key = planning_request(request, paths.network.snapshot_id)
-    flow = paths.flow(Put.of(key, str(request.bind), request.length))
-    answer = apply_recent_use(snapshot, request, answer)
-    plan = {**answer.plan, c.RESET_EPOCH: sender.reset_epoch}
-    put = PlannedPut(snapshot, plan, answer.candidates, answer.routes, request.via == Via.CLUSTER)
-
-    caveat_notes, caveat_warnings = collect_caveats([put])
-    findings = flow_findings(paths, flow)
-    readers = readers_for_put(put)
-    excluded = excluded_subscriptions(paths, flow)
-    warnings = []
-    if plan[c.REASON] != 0 and not sender.is_defined:
-        warnings.append(
-            f"snapshot {plan[c.SNAPSHOT_ID]} has no definitions of queue manager {request.qmgr}. "
-            "Check the name (names are case-sensitive), or ingest its definitions"
-        )
-    warnings += [
-        *caveat_warnings,
-        *_later_failures(flow),
-        *(finding.summary for finding in findings if finding.impact == Impact.RISK),
-        *reader_warnings(readers),
-    ]
-    notes = [
-        *_assumption_notes(request, answer, sender),
-        *caveat_notes,
-        *reader_notes(snapshot, readers),
-        *(subscription.text for subscription in excluded),
-    ]
-    algorithm = request.semantics.algorithm
-    # Callers may modify the rows, and the plan is cached, so they get copies.
-    return Explanation(
-        excluded=excluded,
-        request=request,
-        plan=pick(plan, ROUTE_PLANS.names),
-        candidates=with_reasons(
-            answer.candidates, ROUTE_CANDIDATES.names, request.qmgr, request.via, algorithm
-        ),
-        routes=[dict(route) for route in answer.routes],
-        flow=flow,
-        findings=findings,
-        warnings=warnings,
-        notes=notes,
-        view=sender.view,
-        causes=put_failures(put),
-        misses_in_cluster=sender.is_defined and put.misses_in_cluster,
-        readers=readers,
-        fix_check=simulate_fixes(paths, [flow]),
-    )
+def _recent_use_note(request: ExplainRequest, answer: PutPlan) -> str:
+    if all(candidate[c.ELIMINATED_BY] != RECENTLY_USED for candidate in answer.candidates):
+        return ""
+    history = "an empty history" if request.empty_history else _LAST_HISTORY
+    return f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
 
 
 _ENUM_OPTIONS: Final[Mapping[str, type[StrEnum]]] = {
@@ -411,72 +332,6 @@ def planning_request(request: ExplainRequest, snapshot_id: str) -> Request:
         str(request.via),
         Reach.QMGR.value if stays_local else None,
     )
-
-
-def count_history_resets(lake: TableSource, qmgr: str, snapshot_ids: Sequence[str]) -> int:
-    pairs = consecutive_pairs(snapshot_ids)
-    resets = lake.read_or_empty(SNAPSHOT_RESETS.name).where(
-        (F.col(c.QMGR) == qmgr) & F.col(c.IS_RESET)
-    )
-    recorded = resets.select(c.SNAPSHOT_ID, c.PREVIOUS_ID).collect()
-    return len(set(pairs).intersection(recorded))
-
-
-def _later_failures(flow: Flow) -> list[str]:
-    return [
-        f"messages are {ending.phrase}: {ending.detail}"
-        for ending, _ in flow.ranked()
-        if ending.is_harm and ending.qmgr != flow.put.qmgr
-    ]
-
-
-def _first_open_note(qmgr: str, plan: Row, asks: Sequence[str]) -> str:
-    """Describe what the full repositories in `asks` would answer about an uncached name."""
-    name = plan[c.RESOLVED_QMGR if plan[c.KIND] == PlanKind.QMGR else c.RESOLVED_OBJECT]
-    # A queue manager that asks only itself is a full repository.
-    if list(asks) == [qmgr]:
-        return (
-            f"{qmgr} is a full repository, but its DISPLAY output was filtered or covers "
-            f"only one object, so the definitions of {name} are used"
-        )
-
-    result = "no full repository can answer, so this result uses other queue managers' definitions"
-    if plan[c.REASON] in UNKNOWN_NAME_REASONS:  # Only its own clusters can supply a name (P35).
-        result = f"the lookup fails, because it is only in clusters that {qmgr} is not in"
-    elif asks:
-        result = f"it would learn this from {' and '.join(asks)}"
-    return f"{qmgr} has not yet looked up {name} or a queue manager that hosts it; {result}"
-
-
-def _assumption_notes(request: ExplainRequest, answer: PutPlan, sender: SenderDetails) -> list[str]:
-    plan = answer.plan
-    notes = []
-    if plan[c.FIRST_OPEN]:
-        notes.append(f"first open: {_first_open_note(request.qmgr, plan, sender.asks)}")
-    # This is the note on why a publication stays on its queue manager.
-    if sender.stays:
-        notes.append(sender.stays)
-    if any(row[c.ELIMINATED_BY] == RECENTLY_USED for row in answer.candidates):
-        history = "an empty history" if request.empty_history else _LAST_HISTORY
-        notes.append(
-            f"rule {RECENTLY_USED} (CLWLMRUC) uses {history}; shares are long-run averages"
-        )
-
-    view = f"{request.qmgr} is assumed to know every object defined in its clusters"
-    displayed = [table for table, observer in sender.view.items() if observer == request.qmgr]
-    if displayed:
-        view = f"remote {_tables_text(displayed)} come from {request.qmgr}'s own DISPLAY output"
-        if sender.partly:
-            view += f", which is incomplete for {_tables_text(sender.partly)}"
-    notes.append(f"cluster view: {view}")
-    if sender.authority:
-        notes.append(sender.authority)
-    return notes
-
-
-def _tables_text(tables: Sequence[str]) -> str:
-    """Name tables in prose, as in `cluster channels and queues`."""
-    return " and ".join(tables).replace("_", " ")
 
 
 MAX_ESTATE_SIZE: Final = 200_000

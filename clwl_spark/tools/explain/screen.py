@@ -15,6 +15,7 @@ from clwl_spark.cli.screen.verdicts import (
     warning_lines,
 )
 from clwl_spark.cli.screen.wording import on_qmgr
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import ObjectType, PlanKind, Via, reason_text
 from clwl_spark.routing.paths.put_plans import topic_string
@@ -54,9 +55,8 @@ def render_explanation(explanation: Explanation) -> RenderableType:
     parts += [Text(line) for line in explanation_cause_lines(explanation)]
     parts.append(Text(resolution_note(plan), style="dim"))
     parts += [Text(text, style="dim") for text in explanation.notes]
-    # The faults that stop messages are printed separately. A warning on one ends with its detail.
-    details = tuple(ending.detail for ending in explanation.flow.endings if ending.is_harm)
-    parts += warning_lines(text for text in explanation.warnings if not text.endswith(details))
+    # The faults that stop messages are printed separately.
+    parts += warning_lines(other_than(explanation.warnings, *explanation.later_failures))
     if explanation.candidates:
         parts += [Text(), _candidates_table(explanation), Text(_LEGEND, "dim")]
     if explanation.routes:

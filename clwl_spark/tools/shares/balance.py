@@ -10,11 +10,10 @@ from dataclasses import dataclass
 from fractions import Fraction
 
 from clwl_spark.mq.vocabulary import DEFAULT_MRUC, LARGEST_STEP, PlanKind
-from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan, plan_requests
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, PutPlan
 from clwl_spark.routing.paths.put_volume import PutVolume
-from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row, group_by, sum_by
-from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT, SHARE, as_routes
 from clwl_spark.tools.shared.mix import RequestStream, mixed_shares
@@ -47,23 +46,20 @@ class Balance:
         }
 
 
-def compute_balance(
-    puts: Sequence[PutVolume], snapshot_id: str, topology: TopologyFrames, rules: RuleSet
-) -> Balance:
+def compute_balance(puts: Sequence[PutVolume], paths: Paths) -> Balance:
     """Compute the long-run share of each route and channel for a mix of puts on one queue manager.
 
     The puts must be distinct, and have whole numbers of messages.
     """
-    to_plan = [put.request(snapshot_id) for put in puts]
-    plans = plan_requests(to_plan, topology, rules)
-    puts_with_plans = [(put, plans[request]) for put, request in zip(puts, to_plan, strict=True)]
+    plans = paths.plans_of([put.request(paths.network.snapshot_id) for put in puts])
+    puts_with_plans = list(zip(puts, plans.values(), strict=True))
     choosing = [
         (put, plan)
         for put, plan in puts_with_plans
         if plan.plan["choices"] == 1 and any(not row[c.IS_LOCAL] for row in plan.routes)
     ]
-    shares, is_exact = _simulate_mix(choosing, by_factor=rules.semantics.by_factor)
-    requests = [_request_json(put, plan, shares.get(id(plan))) for put, plan in puts_with_plans]
+    shares, is_exact = _simulate_mix(choosing, by_factor=paths.rule_set.semantics.by_factor)
+    requests = [_request_json(put, plan, shares.get(put)) for put, plan in puts_with_plans]
     # These messages bypass balancing: they are local, or sent to a named XMITQ.
     without_choice = sum_by(
         (
@@ -79,12 +75,12 @@ def compute_balance(
 
 def _simulate_mix(
     choosing: Sequence[tuple[PutVolume, PutPlan]], *, by_factor: bool
-) -> tuple[dict[int, list[Fraction]], bool]:
+) -> tuple[dict[PutVolume, list[Fraction]], bool]:
     """Simulate workload balancing of several puts that share a queue manager's channels.
 
-    Returns each put's route shares, keyed by `id(plan)`, and whether they are exact. The result is
-    empty for a single put, whose plan already has its shares. `by_factor` balances by the sequence
-    factor even if all weights are the default.
+    Returns each put's route shares, and whether they are exact. The result is empty for a single
+    put, whose plan already has its shares. `by_factor` balances by the sequence factor
+    even if all weights are the default.
     """
     if len(choosing) <= 1:
         return {}, True
@@ -93,8 +89,8 @@ def _simulate_mix(
     mruc = DEFAULT_MRUC if limit is None else limit
     streams = [RequestStream(as_routes(plan.routes), int(put.messages)) for put, plan in choosing]
     mixed = mixed_shares(streams, mruc, by_factor=by_factor)
-    by_plan = {id(plan): shares for (_, plan), shares in zip(choosing, mixed.shares, strict=True)}
-    return by_plan, mixed.is_exact
+    by_put = {put: shares for (put, _), shares in zip(choosing, mixed.shares, strict=True)}
+    return by_put, mixed.is_exact
 
 
 def _request_json(put: PutVolume, plan: PutPlan, shares: Sequence[Fraction] | None) -> Row:

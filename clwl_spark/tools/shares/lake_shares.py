@@ -23,8 +23,7 @@ from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.rows import Row, sum_by
-from clwl_spark.snapshots.snapshot import read_checked_topology
-from clwl_spark.snapshots.views import check_qmgr, defined_qmgr_names
+from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -91,16 +90,13 @@ def put_shares(
 
     `objects` has the number of messages that it puts to each queue.
     """
-    rule_set = context.rule_set()
-    topology = read_checked_topology(context.source, [snapshot_id])
-    check_qmgr(qmgr, defined_qmgr_names(topology), snapshot_id)
+    paths = Paths(open_network(context.source, snapshot_id), context.rule_set())
+    check_qmgr(qmgr, paths.network.defined, snapshot_id)
     puts = [PutVolume(qmgr, name, messages=float(count)) for name, count in objects.items()]
-    mix = compute_balance(puts, snapshot_id, topology, rule_set)
-    paths = Paths(open_network(context.source, snapshot_id), rule_set)
-    requests = [put.request(snapshot_id) for put in puts]
-    paths.plans_of(requests)  # This fills `paths.plans`.
+    mix = compute_balance(puts, paths)
     traffic = {}
-    for put, request, row in zip(puts, requests, mix.requests, strict=True):
+    for put, row in zip(puts, mix.requests, strict=True):
+        request = put.request(snapshot_id)
         traffic[Put.of(request)] = put.messages
         # A plan's own shares assume that no other put uses its channels, so use those in the mix.
         routes = [route | {EXPECTED_SHARE: route[SHARE]} for route in row["routes"]]

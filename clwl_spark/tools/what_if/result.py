@@ -10,13 +10,12 @@ from clwl_spark.mq.commands import script
 from clwl_spark.mq.vocabulary import QueueType
 from clwl_spark.routing.paths.changes.apply import Sides
 from clwl_spark.routing.paths.compare import FlowComparison
+from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import Assessment
-from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row, group_by, json_list, optional_json
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
-from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.new_host import NewHost, advise_new_host
@@ -32,13 +31,11 @@ MAX_NEW_HOSTS: Final = 3
 """The number of new hosts that get advice. Each one needs a trace of its own."""
 
 
-def advise_added_hosts(
-    lake: TableSource, snapshot_id: str, sides: Sides, by_object: Sequence[Row], rules: RuleSet
-) -> list[NewHost]:
+def advise_added_hosts(paths: Paths, sides: Sides, by_object: Sequence[Row]) -> list[NewHost]:
     """Return the MQSC that a change's new cluster queue instances still need to get messages.
 
     Only the first few new instances of existing queues are examined, each for the queue's busiest
-    sender in `by_object`, which is `Moves.by_object`.
+    sender in `by_object`, which is `Moves.by_object`. `paths` are those before the change.
     """
     by_name = group_by(by_object, itemgetter(c.OBJECT_NAME))
     before = _cluster_queue_instances(sides.original, set(by_name))
@@ -50,7 +47,7 @@ def advise_added_hosts(
         busiest = max(by_name[queue], key=lambda row: (row[BEFORE] or 0, row[c.QMGR]))
         put = Put(busiest[c.QMGR], queue, busiest[c.OBJECT_QMGR] or "")
         try:
-            new_hosts.append(advise_new_host(lake, put, host, snapshot_id, rules, tries=False))
+            new_hosts.append(advise_new_host(paths, put, host, tries=False))
         except (UsageError, UnknownQueueManagerError):
             continue  # The put reaches no queue before the change, which the result already shows.
     return new_hosts

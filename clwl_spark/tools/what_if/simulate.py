@@ -144,8 +144,7 @@ def simulate_change(
     else:
         moves, details = compare_plans(effect, workload, flows.changes)
     snapshot_id = sides.original.snapshot_id
-    rule_set = effect.before.rule_set
-    new_hosts = advise_added_hosts(lake, snapshot_id, sides, moves.by_object, rule_set)
+    new_hosts = advise_added_hosts(effect.before, sides, moves.by_object)
     if new_hosts:
         # The advice would make a standby an equal host.
         given = [result.assertion for result in assertions.results] if assertions else ()

@@ -16,6 +16,7 @@ from clwl_spark.mq.read.texts import parse_file
 from clwl_spark.routing.paths.changes.outside_senders import new_obstacles
 from clwl_spark.routing.paths.channels import sender_crossing
 from clwl_spark.routing.paths.connections.listing import list_connections
+from clwl_spark.routing.paths.connections.triggers import trigger_fault
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import (
@@ -360,3 +361,18 @@ def test_other_userdata_is_not_stored(network, program, process):
     stored = str(network(lines).snapshot.select("definitions").to_pylist())
     assert "USERDATA" in stored
     assert "HUSH" not in stored
+
+
+@pytest.mark.parametrize(
+    ("attributes", "clears_process"),
+    [
+        ("PROCESS(GONE)", True),
+        ("PROCESS(RUN) TRIGDATA(' ')", True),
+        ("PROCESS(RUN) TRIGDATA(OTHER)", False),
+        ("TRIGDATA('PROCESS(RUN)')", False),
+    ],
+)
+def test_a_triggers_fix_clears_only_a_process_that_is_at_fault(network, attributes, clears_process):
+    lines = ["SHOP DEFINE PROCESS(RUN) USERDATA(OTHER)", f"SHOP ALTER QLOCAL(GATE) {attributes}"]
+    fault = trigger_fault(network(lines, IDLE), "SHOP", "GATE", "SHOP.GATE")
+    assert ("PROCESS(" in fault.fix) is clears_process

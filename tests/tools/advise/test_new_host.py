@@ -3,8 +3,9 @@
 import pytest
 from tools.trace.way_files import definitions, lake_of
 
+from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
-from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.paths.network import open_network
 from clwl_spark.tools.advise.new_host import (
     CurrentPath,
     advise_new_host,
@@ -25,7 +26,7 @@ def lake(spark, tmp_path_factory):
 
 
 def needed(lake, name, *put, new="NEW"):
-    found = advise_new_host(lake, Put(*put), new, name, RuleSet()).to_json()
+    found = advise_new_host(Paths(open_network(lake, name)), Put(*put), new).to_json()
     own = [x["command"] for x in found["on_new_host"]]
     return found, own, {(x["qmgr"], x["command"]) for x in found["on_others"]}
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+import pyarrow as pa
 import pytest
 from support.estates.small_worlds import (
     alias,
@@ -16,10 +17,12 @@ from support.estates.small_worlds import (
     topic,
 )
 from support.reference.router import Reference
-from tools.what_if.plain import topology_of
 
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_volume import PutVolume
-from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.snapshots.table_source import MemoryTables
+from clwl_spark.tables import TABLES
 from clwl_spark.tools.shares.balance import compute_balance, equivalent_weights
 
 pytestmark = pytest.mark.full
@@ -28,7 +31,8 @@ PERIODS = 400
 
 
 def balanced(spark, world, *puts):
-    return compute_balance(puts, "S1", topology_of(spark, world), RuleSet())
+    held = {x: pa.Table.from_pylist(y, TABLES[x].arrow(TABLES[x].names)) for x, y in world.items()}
+    return compute_balance(puts, Paths(open_network(MemoryTables(spark, tables=held), "S1")))
 
 
 def shares(found):
