@@ -13,7 +13,7 @@ import structlog
 
 from clwl_spark.errors import ClwlError, UsageError
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport
-from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row, optional_json
 from clwl_spark.spark.filesystem.locations import without_secrets
 
@@ -102,10 +102,19 @@ def _failed_gates(validations: Sequence[ValidationReport]) -> list[Row]:
                     "validation_id": report.validation_id,
                     "failing": result.found.failing,
                     "error": result.found.error[:_MAX_TEXT] or None,
+                    **_verdict_of(result.found.assessment),
                 }
                 for result in (*report.broken, *report.having(GateVerdict.FAILED, Severity.ERROR))
             )
+    gates.sort(key=lambda gate: gate["verdict"] != Verdict.HARM)
     return gates[:_MAX_ITEMS]
+
+
+def _verdict_of(assertion: Assessment | None) -> Row:
+    """Return the verdict on an assertion, with its facts. Any other gate has neither."""
+    if assertion is None:
+        return {"verdict": None, "verdict_text": None}
+    return {"verdict": assertion.verdict.value, "verdict_text": assertion.summary[:_MAX_TEXT]}
 
 
 def _error_text(error: Exception) -> str:

@@ -67,6 +67,7 @@ class Account:
         new_causes: the keys of the root causes that the previous job did not report.
         guessed_harm: the failures that `count_guessed_harm` finds.
         failed_gates: a job's validations that did not pass. They cast no doubt on the counts.
+        assertion_verdict: that of the first of `failed_gates`, if it is about an assertion.
         may_be_empty: a feed has delivered no puts, for days that the user has stated to be quiet.
     """
 
@@ -81,6 +82,7 @@ class Account:
     new_causes: Collection[str] = ()
     guessed_harm: float = 0.0
     failed_gates: Sequence[Doubt] = ()
+    assertion_verdict: Verdict | None = None
     may_be_empty: bool = False
 
     @property
@@ -90,9 +92,12 @@ class Account:
         if not self.failed_gates:
             return assessment
         gates = "; ".join(gate.detail for gate in self.failed_gates)
-        if assessment.verdict != Verdict.OK:
+        is_only_harm = self.assertion_verdict == Verdict.HARM and assessment.verdict != Verdict.HARM
+        if assessment.verdict != Verdict.OK and not is_only_harm:
             return replace(assessment, summary=f"{assessment.summary} In addition, {gates}.")
         summary = f"{gates}. Apart from that, {assessment.summary}"
+        if self.assertion_verdict:
+            return Assessment(self.assertion_verdict, summary, assessment.assumption)
         return _FailedGate(Verdict.UNKNOWN, summary, assessment.assumption)
 
     @property

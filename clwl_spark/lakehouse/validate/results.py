@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.tables.timestamps import format_timestamp
 
@@ -53,12 +54,14 @@ class GateFinding:
         rows: the first `KEPT_ROWS` of them; `detail` says what is wrong.
         checked: the number of rows that were checked; None = not counted.
         error: why the gate could not be evaluated; blank = it was.
+        assessment: for an assertion that does not pass, whether that is harm or unknown, and why.
     """
 
     failing: int
     rows: tuple[Row, ...] = ()
     checked: int | None = None
     error: str = ""
+    assessment: Assessment | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +104,7 @@ class GateResult:
             "failing": self.found.failing,
             "checked": self.found.checked,
             "error": self.found.error,
+            "assessment": optional_json(self.found.assessment),
             "rows": [dict(row) for row in self.found.rows],
         }
 

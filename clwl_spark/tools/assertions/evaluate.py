@@ -694,11 +694,16 @@ def _distinct_questions(prepared: Iterable[_AssertionCases]) -> _Questions:
 
 
 class CaseOutcome(NamedTuple):
-    """Whether an assertion holds in one case, and by how much it misses its target."""
+    """Whether an assertion holds in one case, and by how much it misses its target.
+
+    Attributes:
+        is_unproven: it does not hold under every reading, but may hold under some.
+    """
 
     holds: bool
     violation: float
     result: CaseResult
+    is_unproven: bool = False
 
 
 def _evaluate_assertion(
@@ -736,8 +741,8 @@ def case_outcome(measurement: Measurement, requirement: Requirement, outages: st
     )
 
 
-def worst_first(outcome: CaseOutcome) -> tuple[bool, float]:
-    return outcome.holds, -outcome.violation
+def worst_first(outcome: CaseOutcome) -> tuple[bool, bool, float]:
+    return outcome.holds, outcome.is_unproven, -outcome.violation
 
 
 def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> AssertionResult:
@@ -745,7 +750,9 @@ def result_of_cases(assertion: Assertion, outcomes: Sequence[CaseOutcome]) -> As
     ranked = sorted(outcomes, key=worst_first)
     worst = ranked[0].result
     failing = tuple(outcome.result for outcome in ranked if not outcome.holds)
-    verdict = AssertionVerdict.FAILED if failing else AssertionVerdict.PASSED
+    verdict = AssertionVerdict.PASSED
+    if failing:
+        verdict = AssertionVerdict.UNKNOWN if ranked[0].is_unproven else AssertionVerdict.FAILED
     return AssertionResult(
         assertion, verdict, len(ranked), worst, failing, violation=ranked[0].violation
     )

@@ -19,11 +19,19 @@ from clwl_spark.tools.assertions.model import Assertion, statement_text
 
 
 class AssertionVerdict(StrEnum):
-    """Whether an assertion holds. ERROR means that it could not be evaluated."""
+    """Whether an assertion holds. ERROR means that it could not be evaluated.
+
+    UNKNOWN means that it depends on something that the input leaves open, such as the host that a
+    handle chose. Like FAILED, it does not pass.
+    """
 
     PASSED = "PASSED"
     FAILED = "FAILED"
+    UNKNOWN = "UNKNOWN"
     ERROR = "ERROR"
+
+
+_NOT_PASSED: Final = (AssertionVerdict.FAILED, AssertionVerdict.UNKNOWN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,13 +105,13 @@ class AssertionReport:
     judged_at: datetime
     seconds: float = 0.0
 
-    def having(self, verdict: AssertionVerdict) -> list[AssertionResult]:
-        return [result for result in self.results if result.verdict == verdict]
+    def having(self, *verdicts: AssertionVerdict) -> list[AssertionResult]:
+        return [result for result in self.results if result.verdict in verdicts]
 
     @property
     def failed(self) -> bool:
-        """Whether some assertion does not hold."""
-        return bool(self.having(AssertionVerdict.FAILED))
+        """Whether some assertion does not hold, or is not proven to."""
+        return bool(self.having(*_NOT_PASSED))
 
     @property
     def broken(self) -> bool:
@@ -121,6 +129,10 @@ class AssertionReport:
         if failed and assessment.verdict != Verdict.HARM:
             name = failed[0].assertion.name
             return Assessment(Verdict.HARM, f"assertion {name} fails: {failed[0].said}.")
+        unproven = self.having(AssertionVerdict.UNKNOWN)
+        if unproven and assessment.verdict == Verdict.OK:
+            text = f"assertion {unproven[0].assertion.name} is not proven: {unproven[0].said}."
+            return Assessment(Verdict.UNKNOWN, text)
         if broken and assessment.verdict == Verdict.OK:
             text = f"assertion {broken[0].assertion.name} cannot be evaluated: {broken[0].said}"
             return Assessment(Verdict.UNKNOWN, text)
@@ -132,7 +144,8 @@ class AssertionReport:
             "seconds": self.seconds,
             "assertions": len(self.results),
             "passed": len(self.having(AssertionVerdict.PASSED)),
-            "failed": len(self.having(AssertionVerdict.FAILED)),
+            "failed": len(self.having(*_NOT_PASSED)),
+            "unknown": len(self.having(AssertionVerdict.UNKNOWN)),
             "errors": len(self.having(AssertionVerdict.ERROR)),
             "results": json_list(self.results),
         }
@@ -172,7 +185,7 @@ def _junit_totals(results: Sequence[AssertionResult], each: float) -> dict[str, 
     verdicts = [result.verdict for result in results]
     return {
         "tests": str(len(verdicts)),
-        "failures": str(verdicts.count(AssertionVerdict.FAILED)),
+        "failures": str(sum(map(verdicts.count, _NOT_PASSED))),
         "errors": str(verdicts.count(AssertionVerdict.ERROR)),
         "time": f"{each * len(verdicts):.3f}",
     }

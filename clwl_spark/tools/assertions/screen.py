@@ -14,16 +14,18 @@ _MAX_CASES: Final = 10
 _STYLES: Final = {
     AssertionVerdict.PASSED: "green",
     AssertionVerdict.FAILED: "bold red",
+    AssertionVerdict.UNKNOWN: "bold yellow",
     AssertionVerdict.ERROR: "magenta",
 }
 
 
 def assertions_headline(report: AssertionReport) -> str:
-    """Return a sentence on how many assertions passed, failed or were not evaluated."""
+    """Return a sentence on how many assertions passed, and how the others ended."""
     passed = len(report.having(AssertionVerdict.PASSED))
     clauses = [f"{passed:,} of {counted(len(report.results), 'assertion')} passed"]
     for verdict, label in (
         (AssertionVerdict.FAILED, "failed"),
+        (AssertionVerdict.UNKNOWN, "unknown"),
         (AssertionVerdict.ERROR, "not evaluated"),
     ):
         results = report.having(verdict)

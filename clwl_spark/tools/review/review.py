@@ -457,12 +457,16 @@ def _assertion_verdict(old: AssertionResult, new: AssertionResult) -> tuple[Verd
     """Return the verdict on an assertion that does not pass, and a phrase for its state."""
     if new.verdict == AssertionVerdict.ERROR:
         return Verdict.UNKNOWN, "cannot be evaluated"
-    if old.verdict != AssertionVerdict.FAILED:
-        return Verdict.HARM, "now fails"
+    is_unproven = new.verdict == AssertionVerdict.UNKNOWN
+    verdict = Verdict.UNKNOWN if is_unproven else Verdict.HARM
+    if old.verdict not in (AssertionVerdict.FAILED, new.verdict):
+        return verdict, "is no longer proven" if is_unproven else "now fails"
     # A host that is over its limit already must not get more.
     is_worse = new.violation > old.violation + _NEGLIGIBLE or len(new.failing) > len(old.failing)
     if is_worse and is_about_traffic(new.assertion.statement.fact):
-        return Verdict.HARM, "fails by more than before the change"
+        return verdict, f"{'can fail' if is_unproven else 'fails'} by more than before the change"
+    if old.verdict == AssertionVerdict.UNKNOWN:
+        return Verdict.OK, "was not proven before the change either"
     return Verdict.OK, "already failed before the change"
 
 

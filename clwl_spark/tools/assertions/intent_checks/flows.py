@@ -1,12 +1,13 @@
 """Read from a put's flow how much of it should reach a target, and whether a standby is needed."""
 
+from collections import defaultdict
 from collections.abc import Container, Iterator
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.mq.vocabulary import Disposition, PlanKind, QueueType, Via
 from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.flow_hops import FlowHop
+from clwl_spark.routing.paths.flow_hops import FlowHop, Transfer
 from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Branch, Hop, Put
 from clwl_spark.routing.paths.readers import ReaderState, readers_at
@@ -14,6 +15,9 @@ from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import is_sent_to, share_sent_to
 from clwl_spark.tools.assertions.intent_checks.targets import Target
+from clwl_spark.tools.assertions.model import LoadFact, matches
+from clwl_spark.tools.shared.loads.scenarios import Gauge
+from clwl_spark.tools.shared.route_counts import visited_flow_hops
 
 _NO_ROUTE_RULES: Final = (0, 1, 2)
 """These rules remove duplicates, and candidates outside the sender's clusters."""
@@ -54,22 +58,82 @@ def portion_of(paths: Paths, put: Put, target: Target, ignored: Container[str] =
     return Portion(min(reached, total), total)
 
 
-def reach_by_route(paths: Paths, flow_hop: FlowHop, target: Target) -> list[tuple[Branch, float]]:
-    """Return each route of a hop, with the fraction of its messages that reaches a target."""
-    reached = {id(branch): 0.0 for branch in flow_hop.hop.branches}
+def portions_by_route(
+    paths: Paths, flow_hop: FlowHop, target: Target, ignored: Container[str] = ()
+) -> list[tuple[Branch, Portion]]:
+    """Return each route of a hop, with the `portion_of` one message on it."""
+    reached: dict[int, float] = defaultdict(float)
+    total: dict[int, float] = defaultdict(float)
     for transfer in flow_hop.transfers:
         branch, ending = transfer.branch, transfer.ending
         if branch is None or not branch.share:
             continue
+        portion = Portion(0.0, 0.0)
+        if transfer.to:
+            portion = portion_of(paths, transfer.to, target, ignored)
+        elif ending and ending.qmgr not in ignored and target.is_final:
+            counts = ending.has_arrived and ending.queue == target.queue
+            portion = Portion(float(counts and ending.qmgr == target.host), float(counts))
+        elif ending and ending.qmgr not in ignored:
+            portion = Portion(0.0, float(ending.disposition != Disposition.REFUSED))
         if not target.is_final and is_sent_to(flow_hop, transfer, (target.host, target.channel)):
-            part = 1.0
-        elif transfer.to:
-            part = portion_of(paths, transfer.to, target).reached
-        else:
-            has_arrived = target.is_final and ending and ending.has_arrived
-            part = float(bool(has_arrived and ending and (ending.queue, ending.qmgr) == target[:2]))
-        reached[id(branch)] = reached.get(id(branch), 0.0) + part * transfer.share / branch.share
-    return [(branch, reached[id(branch)]) for branch in flow_hop.hop.branches]
+            portion = Portion(1.0, 1.0)
+        reached[id(branch)] += portion.reached * transfer.share / branch.share
+        total[id(branch)] += portion.total * transfer.share / branch.share
+    return [(each, Portion(reached[id(each)], total[id(each)])) for each in flow_hop.hop.branches]
+
+
+def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
+    """Name one of the hosts or channels that a limit covers."""
+    return str(Gauge(host, fact.queue or "", channel))
+
+
+def load_of_send(fact: LoadFact, origin: str, sender: str, dest: str, channel: str) -> str | None:
+    """Return the name for which a limit counts a message on a channel; None if it does not.
+
+    `origin` is the queue manager on which the message was first put.
+    """
+    if fact.covers_channel(channel, sender, dest):
+        return load_name(fact, dest, channel)
+    is_whole_host = not (fact.queue or fact.channel)
+    is_forwarded = is_whole_host and sender != origin and matches(fact.host, sender)
+    return load_name(fact, sender) if is_forwarded else None
+
+
+def load_of(paths: Paths, put: Put, origin: str, fact: LoadFact) -> dict[str, float]:
+    """Return what one message of a put adds to each name of a limit, once any wait has ended."""
+    load: dict[str, float] = defaultdict(float)
+    for flow_hop, visits in visited_flow_hops(paths.flow(put)):
+        for transfer in flow_hop.transfers:
+            for name in _loaded_by(transfer, origin, fact) if visits * transfer.share else ():
+                load[name] += visits * transfer.share
+    return load
+
+
+def load_by_route(
+    paths: Paths, flow_hop: FlowHop, origin: str, fact: LoadFact
+) -> list[tuple[Branch, dict[str, float]]]:
+    """Return each route of a hop, with the `load_of` one message on it."""
+    loads: dict[int, dict[str, float]] = defaultdict(lambda: defaultdict(float))
+    for transfer in flow_hop.transfers:
+        branch = transfer.branch
+        if branch is None or not branch.share:
+            continue
+        later = load_of(paths, transfer.to, origin, fact) if transfer.to else {}
+        own = [(name, 1.0) for name in _loaded_by(transfer, origin, fact)]
+        for name, part in (*own, *later.items()):
+            loads[id(branch)][name] += part * transfer.share / branch.share
+    return [(branch, loads[id(branch)]) for branch in flow_hop.hop.branches if branch.share]
+
+
+def _loaded_by(transfer: Transfer, origin: str, fact: LoadFact) -> Iterator[str]:
+    if transfer.crossing:
+        link = transfer.crossing.link
+        if name := load_of_send(fact, origin, link.qmgr, link.dest, link.channel or link.xmitq):
+            yield name
+    ending = transfer.ending
+    if ending and ending.has_arrived and fact.covers_queue(ending.queue, ending.qmgr):
+        yield load_name(fact, ending.qmgr)
 
 
 def bypassed_hosts(paths: Paths, put: Put, standby: Target, standbys: Standbys) -> list[str]:

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
 
 from pyspark.sql import functions as F
 
@@ -19,17 +20,19 @@ from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateRe
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row, pick
 from clwl_spark.snapshots.catalog import MissingSnapshotError, snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.gates import ASSERTION_SUITE
 from clwl_spark.tables.timestamps import HOUR, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
+from clwl_spark.tools.assertions.evaluate import precise_percent, required_value
 from clwl_spark.tools.assertions.intent import declared_standbys, read_assertions
 from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
 from clwl_spark.tools.assertions.intent_checks.proposed import (
@@ -38,7 +41,16 @@ from clwl_spark.tools.assertions.intent_checks.proposed import (
     hour_text,
 )
 from clwl_spark.tools.assertions.intent_checks.targets import Instances, NotEvaluatedError, Targets
-from clwl_spark.tools.assertions.model import Assertion, is_about_traffic, matches, statement_text
+from clwl_spark.tools.assertions.model import (
+    Assertion,
+    ComparisonOperator,
+    ShareFact,
+    StandbyFact,
+    Statement,
+    is_about_traffic,
+    matches,
+    statement_text,
+)
 from clwl_spark.tools.assertions.results import AssertionReport, AssertionVerdict
 
 _HOUR: Final = timedelta(hours=1)
@@ -46,6 +58,24 @@ _LOOK_BACK: Final = timedelta(days=7)
 """How long before the period a change is looked for, if none in the period explains a failure."""
 _UNEXPLAINED: Final = "No recent change of choice explains it."
 _REMEDY: Final = "Remove the cause, or correct the assertion."
+_REMEDY_IF_UNPROVEN: Final = "Supply what is missing, remove the cause, or correct the assertion."
+_COMPARISONS: Final = {
+    ComparisonOperator.EQUAL: "",
+    ComparisonOperator.UNEQUAL: "not ",
+    ComparisonOperator.LESS: "less than ",
+    ComparisonOperator.AT_MOST: "at most ",
+    ComparisonOperator.MORE: "more than ",
+    ComparisonOperator.AT_LEAST: "at least ",
+}
+_RESETTING: Final = (c.CLWLRANK, c.CLWLPRTY, c.CLWLWGHT, c.NETPRTY)
+"""A change to these attributes of a channel resets the balancing, as its recovery does (C1)."""
+
+
+class _Breach(NamedTuple):
+    """A row that fails an assertion's gate, with its verdict and a sentence for the first line."""
+
+    row: Row
+    assessment: Assessment
 
 
 class AssertionGates:
@@ -81,7 +111,7 @@ class AssertionGates:
         start = snapshot_catalog(context.source).whole(snapshot_id).valid_from
         before = _snapshot_before(context, start)
         report = check_assertions(assertions, paths, before, context=context, puts=self._puts)
-        return _as_gates(_failing_rows(report), started)
+        return _as_gates(_breaches(report), started)
 
     def of_outcomes(self) -> list[GateResult]:
         """Check each hour of the period. What assumes a failure is checked on its last snapshot."""
@@ -107,26 +137,33 @@ class AssertionGates:
         report = check_assertions(
             assumed, paths, before, context=context, standbys=self.standbys, may_be_idle=True
         )
-        rows = _failing_rows(report)
+        rows = _breaches(report)
 
         facts = [assertion.statement.fact for assertion in hourly]
-        check = HourlyCheck(context.lake, rule_set, facts, self.standbys)
+        causes = _Causes(context)
+        check = HourlyCheck(
+            context,
+            rule_set,
+            facts,
+            self.standbys,
+            is_judged=self._is_judged,
+            returned_at=causes.returned_at,
+        )
         names = SnapshotAnswers(paths.network, rule_set).network()
         targets = Targets(Instances.of([paths.network.snapshot]), names)
-        causes = _Causes(context)
         expiry = expiry_problem(context.lake) if hourly else ""
         for assertion in hourly:
             try:
                 bad_hours = check.bad_hours(assertion.statement, targets)
-                rows[assertion] = [*causes.rows_of([*filter(self._is_judged, bad_hours)])]
+                rows[assertion] = [*causes.breaches_of(assertion.statement, bad_hours)]
                 rows[assertion] += [_not_evaluated(expiry)] if expiry else []
             except NotEvaluatedError as error:
                 rows[assertion] = [_not_evaluated(str(error))]
         return _as_gates(pick(rows, assertions), started)
 
-    def _is_judged(self, bad: BadHour) -> bool:
+    def _is_judged(self, hour: datetime) -> bool:
         """Return whether an hour is this job's. A job that corrects an old day has gaps."""
-        return not self._context.lake.leaves_out_puts or bad.hour in self._judged_hours
+        return not self._context.lake.leaves_out_puts or hour in self._judged_hours
 
     @cached_property
     def _judged_hours(self) -> set[datetime]:
@@ -177,51 +214,102 @@ class _Causes:
         week = self._context.for_all_time().during(TimeSpan(span.since - _LOOK_BACK, span.until))
         return list_choice_changes(week.lake, week.routed_rule_set)
 
-    def rows_of(self, bad_hours: Sequence[BadHour]) -> Iterator[Row]:
-        """Yield a row for each run of consecutive hours with one name and one cause."""
+    @cached_property
+    def _ever(self) -> list[ChoiceChange]:
+        history = self._context.for_all_time().during(TimeSpan(None, self._context.lake.span.until))
+        return list_choice_changes(history.lake, history.routed_rule_set)
+
+    def returned_at(self, host: str, hour: datetime, *, is_thorough: bool) -> str | None:
+        """Say when a host last came back into use without a reset, up to the end of an hour."""
+        changes = self._ever if is_thorough else [*self._in_period, *self._before_period]
+        times = []
+        for change in changes:
+            is_of_channel = change.table == CLUSTER_CHANNELS.name
+            if change.table == CHANNEL_STATUS.name or (
+                is_of_channel and change.column in _RESETTING
+            ):
+                continue
+            # Another host's suspension gives this one more, but leaves it nothing to catch up on.
+            if host in change.gained and (change.qmgr == host or not change.is_undone):
+                times.append(change.at)
+            elif host in change.lost and change.until:
+                times.append(change.until)
+        last = max((time for time in times if time < hour + _HOUR), default=None)
+        return last and hour_text(last, self._context.zone)
+
+    def breaches_of(self, statement: Statement, bad_hours: Sequence[BadHour]) -> Iterator[_Breach]:
+        """Yield a breach for each run of consecutive hours with one name, verdict and cause."""
         run: list[BadHour] = []
         cause = None
         for bad in sorted(bad_hours, key=lambda bad: (bad.name, bad.hour)):
-            change = _cause_among(self._in_period, bad) or _cause_among(self._before_period, bad)
-            follows = run and (run[-1].name, run[-1].hour + _HOUR) == (bad.name, bad.hour)
-            if run and not (follows and change == cause):
-                yield self._row(run, cause)
+            change = None
+            if bad.is_explained_by:
+                change = _cause_among(self._in_period, bad) or _cause_among(
+                    self._before_period, bad
+                )
+            previous = run and (run[-1].name, run[-1].end, run[-1].verdict, cause)
+            if run and previous != (bad.name, bad.hour, bad.verdict, change):
+                yield self._breach(statement, run, cause)
                 run = []
             run.append(bad)
             cause = change
         if run:
-            yield self._row(run, cause)
+            yield self._breach(statement, run, cause)
 
-    def _row(self, run: Sequence[BadHour], cause: ChoiceChange | None) -> Row:
+    def _breach(
+        self, statement: Statement, run: Sequence[BadHour], cause: ChoiceChange | None
+    ) -> _Breach:
         zone = self._context.zone
         worst = max(run, key=lambda bad: bad.violation)
+        since, until = run[0].hour, run[-1].end
+        is_unproven = worst.verdict == Verdict.UNKNOWN
+
         when = f"In the worst hour, from {worst.hour.astimezone(zone):%H:%M}, " if run[1:] else ""
-        why = f"Cause: {cause.sentence}" if cause else worst.reason or _UNEXPLAINED
-        return {
-            "since": hour_text(run[0].hour, zone),
-            "until": hour_text(run[-1].hour + _HOUR, zone),
-            "detail": f"{when}{worst.name} had {worst.found}. {why}",
-        }
+        if worst.end - worst.hour > _HOUR:
+            when = "Over the whole period, "
+        sentences = [f"{when}{worst.name} had {worst.found}."]
+        sentences += [f"Cause: {cause.sentence}"] if cause else []
+        if worst.reason and (is_unproven or not cause):
+            sentences.append(f"{'This is not proven' if is_unproven else 'Cause'}: {worst.reason}.")
+        detail = " ".join(sentences if sentences[1:] else [*sentences, _UNEXPLAINED])
+        row = {"since": hour_text(since, zone), "until": hour_text(until, zone), "detail": detail}
+
+        varies = any(bad.claim != worst.claim for bad in run)
+        summary = f"{worst.claim}{' in the worst hour' if varies else ''}"
+        summary += f" {_times_text(since, until, zone)}{_intent_text(statement)}"
+        if cause and not is_unproven:
+            summary += f", because of {cause.text}"
+        elif worst.reason:
+            summary += f", because {worst.reason}"
+        return _Breach(row, Assessment(worst.verdict, summary))
+
+
+def _times_text(since: datetime, until: datetime, zone: ZoneInfo) -> str:
+    start, end = since.astimezone(zone), until.astimezone(zone)
+    if start.date() == end.date():
+        return f"from {start:%H:%M} to {end:%H:%M} on {start:%Y-%m-%d}"
+    return f"from {start:%Y-%m-%d %H:%M} to {end:%Y-%m-%d %H:%M}"
+
+
+def _intent_text(statement: Statement) -> str:
+    """Say in brackets what a share or a limit requires; blank for a standby."""
+    if isinstance(statement.fact, StandbyFact):
+        return ""
+    comparison, target, up_to = required_value(statement)
+    form = precise_percent if isinstance(statement.fact, ShareFact) else "{:,.0f}".format
+    bounds = " to ".join(form(float(bound)) for bound in (target, up_to) if bound is not None)
+    return f" (intended: {_COMPARISONS[comparison]}{bounds})"
 
 
 def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange | None:
     """Return the change that explains a bad hour. `changes` has the largest first."""
-    end = bad.hour + _HOUR
-    earlier = [
-        change
-        for change in changes
-        if change.at < end and any(matches(bad.queue, name) for name in change.queues)
-    ]
-    if not bad.is_by_design:
-        if bad.reason:
-            return None
-        # A host that has missed its turns catches up once it is back in use.
-        ended = [each for each in earlier if each.is_recovery or _last_time(each, end) > each.at]
-        return max(ended, key=lambda change: _last_time(change, end), default=None)
     in_force = [
         change
-        for change in earlier
-        if (change.until is None or change.until > bad.hour) and not change.is_recovery
+        for change in changes
+        if change.at < bad.end
+        and (change.until is None or change.until > bad.hour)
+        and not change.is_recovery
+        and any(matches(bad.queue, name) for name in change.queues)
     ]
     # A gateway's choice names other gateways, and not the host.
     direct = [each for each in in_force if bad.host in (each.gained if bad.is_high else each.lost)]
@@ -229,46 +317,52 @@ def _cause_among(changes: Sequence[ChoiceChange], bad: BadHour) -> ChoiceChange 
     return next(filter(bad.is_explained_by, direct + indirect), None)
 
 
-def _last_time(change: ChoiceChange, end: datetime) -> datetime:
-    return change.until if change.until and change.until < end else change.at
-
-
-def _failing_rows(report: AssertionReport) -> dict[Assertion, list[Row]]:
-    rows = {}
+def _breaches(report: AssertionReport) -> dict[Assertion, list[_Breach]]:
+    breaches = {}
     for result in report.results:
-        has_outages = bool(result.assertion.statement.conditions)
-        rows[result.assertion] = [
-            {"detail": f"{failure.found} when {failure.case}" if has_outages else failure.found}
-            for failure in result.failing
+        assertion = result.assertion
+        verdict, state = Verdict.HARM, "fails"
+        if result.verdict == AssertionVerdict.UNKNOWN:
+            verdict, state = Verdict.UNKNOWN, "is not proven"
+        assessment = Assessment(verdict, f"assertion {assertion.name} {state}: {result.said}")
+        has_outages = bool(assertion.statement.conditions)
+        details = [
+            f"{each.found} when {each.case}" if has_outages else each.found
+            for each in result.failing
         ]
+        breaches[assertion] = [_Breach({"detail": detail}, assessment) for detail in details]
         if result.verdict == AssertionVerdict.ERROR:
-            rows[result.assertion] = [_not_evaluated(result.error)]
-    return rows
+            breaches[assertion] = [_not_evaluated(result.error)]
+    return breaches
 
 
-def _not_evaluated(why: str) -> Row:
+def _not_evaluated(why: str) -> _Breach:
     """Return a failing row. A gate with an error would leave its snapshot unpublished instead."""
-    return {"detail": f"cannot be evaluated: {why}"}
+    detail = f"cannot be evaluated: {why}"
+    return _Breach({"detail": detail}, Assessment(Verdict.UNKNOWN, f"an assertion {detail}"))
 
 
-def _as_gates(failing_rows: Mapping[Assertion, Sequence[Row]], started: float) -> list[GateResult]:
-    seconds = round((time.monotonic() - started) / max(len(failing_rows), 1), 4)
-    names = Counter(assertion.name for assertion in failing_rows)
+def _as_gates(breaches: Mapping[Assertion, Sequence[_Breach]], started: float) -> list[GateResult]:
+    seconds = round((time.monotonic() - started) / max(len(breaches), 1), 4)
+    names = Counter(assertion.name for assertion in breaches)
     results = []
-    for assertion, rows in failing_rows.items():
+    for assertion, found in breaches.items():
         # Two files can use the same name, but a gate's ID is a key of its stored results.
         where = f" ({assertion.file}:{assertion.line})" if names[assertion.name] > 1 else ""
+        certain_first = sorted(found, key=lambda breach: breach.assessment.verdict != Verdict.HARM)
+        worst = certain_first[0].assessment if found else None
+        rows = tuple(breach.row for breach in certain_first[:KEPT_ROWS])
         result = GateResult(
             gate=assertion.name + where,
             suite=ASSERTION_SUITE,
             table="",
             severity=Severity.ERROR,
-            found=GateFinding(len(rows), tuple(rows[:KEPT_ROWS])),
+            found=GateFinding(len(found), rows, assessment=worst),
             engine=ASSERTION_SUITE,
             seconds=seconds,
             title=statement_text(assertion.statement),
             why=assertion.why,
-            remedy=_REMEDY,
+            remedy=_REMEDY_IF_UNPROVEN if worst and worst.verdict != Verdict.HARM else _REMEDY,
             quarantine=False,
         )
         results.append(result)

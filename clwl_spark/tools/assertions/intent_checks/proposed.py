@@ -2,17 +2,17 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cached_property
 from itertools import chain, repeat
-from typing import NamedTuple
+from math import ceil
+from typing import NamedTuple, cast
 from zoneinfo import ZoneInfo
 
 import numpy as np
 
-from clwl_spark.checks.binding_notes import keeps_its_choice
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.context import Context
@@ -20,11 +20,13 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.algorithm.shares import ChannelKey
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.mq.vocabulary import Disposition, Via, reason_text
+from clwl_spark.mq.vocabulary import Disposition, reason_text
 from clwl_spark.routing.paths.changes.outages import down_qmgrs, paths_during
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Branch, Put
 from clwl_spark.routing.paths.put_volume import PutVolume
+from clwl_spark.routing.paths.readings import Extent
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tables import columns as c
@@ -43,12 +45,21 @@ from clwl_spark.tools.assertions.evaluate import (
     worst_first,
 )
 from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.assertions.intent_checks.bindings import (
+    HandlesInHour,
+    Stream,
+    binding_swing,
+    certain_overload,
+    visits_of,
+)
 from clwl_spark.tools.assertions.intent_checks.flows import (
     bypassed_hosts,
     is_for_queue,
+    load_name,
     portion_of,
-    reach_by_route,
+    portions_by_route,
 )
+from clwl_spark.tools.assertions.intent_checks.judgement import ROTATION_REASON, Figure, Swing, hull
 from clwl_spark.tools.assertions.intent_checks.targets import (
     Instances,
     NotEvaluatedError,
@@ -69,24 +80,38 @@ from clwl_spark.tools.assertions.model import (
     is_about_traffic,
     matches,
 )
-from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult, AssertionVerdict
-from clwl_spark.tools.shared.loads.handles import Handles, channel_reason
+from clwl_spark.tools.assertions.results import (
+    AssertionReport,
+    AssertionResult,
+    AssertionVerdict,
+    CaseResult,
+)
+from clwl_spark.tools.shared.loads.handles import Handles
 from clwl_spark.tools.shared.loads.scenarios import (
     ORDER_REASON,
     Estimate,
-    Gauge,
     Loaded,
     Loads,
     Stake,
     loads_during,
 )
 from clwl_spark.tools.shared.loads.traffic import HourlyPuts, expired_part, hourly_puts
-from clwl_spark.tools.shared.route_counts import visited_flow_hops
 
 _Mix = Mapping[Put, float]
 """Puts whose messages are added up, with the number of messages of each."""
-_Measured = tuple[CaseClauses, Sequence[Measurement]]
-"""A case's expected value, and then the extremes that bindings and the order allow."""
+
+
+class _Measured(NamedTuple):
+    """What is found for one name in one case.
+
+    Attributes:
+        values: the expected value, and then the extremes that the readings allow.
+        figure: the readings; None if there is only one.
+    """
+
+    case: CaseClauses
+    values: Sequence[Measurement]
+    figure: Figure | None = None
 
 
 def check_assertions(  # noqa: PLR0913
@@ -199,8 +224,8 @@ class _TrafficCheck:
                 measured = self._shares(fact, cases)
             requirement = required_value(statement)
             outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
-            for case, values in measured:
-                outcomes[case].append(_outcome(values, requirement, case_text(case)))
+            for found in measured:
+                outcomes[found.case].append(_outcome(found, requirement))
         except (NotEvaluatedError, UnknownQueueManagerError) as error:
             return AssertionResult(assertion, AssertionVerdict.ERROR, error=str(error))
         if not outcomes:
@@ -237,9 +262,10 @@ class _TrafficCheck:
                         continue
                     if isinstance(fact, ShareFact):
                         shifts = _shifts(during[outage], sent, target, of_case, self._handles)
-                        yield case, [*_possible_shares(during[outage], sent, target, [*shifts])]
+                        yield _possible_shares(case, during[outage], sent, target, [*shifts])
                     else:
-                        yield case, [_is_idle(during[outage], sent, target, self._standbys)]
+                        idle = _is_idle(during[outage], sent, target, self._standbys)
+                        yield _Measured(case, [idle])
 
     def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
         """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
@@ -282,47 +308,96 @@ class _TrafficCheck:
             # Each failure may silence the sender or the host, so the load without one counts too.
             cases = list(dict.fromkeys([(), *cases]))
         if not traffic.messages:
-            yield (), [Measurement(0.0, "there are no messages")]
+            yield _Measured((), [Measurement(0.0, "there are no messages")])
             return
         factor = statement.traffic_factor
         during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
+        required = required_value(statement)
+        is_broken = False
         for case, (_, loads) in zip(cases, during, strict=True):
-            yield case, [Measurement(0.0, "it gets no messages")]
+            yield _Measured(case, [Measurement(0.0, "it gets no messages")])
+            unproven_hours = set()
             for name, keys in loaded_groups(fact, loads).items():
-                yield case, [*self._possible_loads(fact, name, loads, keys)]
+                values, figure = self._possible_loads(fact, name, loads, keys)
+                yield _Measured(case, values, figure)
+                verdict = figure.verdict(required)
+                is_broken |= verdict == Verdict.HARM
+                if verdict == Verdict.UNKNOWN:
+                    unproven_hours.add(loads.peak(keys).hour)
+            if unproven_hours and not (is_broken or statement.is_negated):
+                for overload in self._certain_overloads(statement, fact, case, unproven_hours):
+                    is_broken = True
+                    yield _Measured(case, [overload])
+
+    def _certain_overloads(
+        self,
+        statement: Statement,
+        fact: LoadFact,
+        case: CaseClauses,
+        hours: Collection[datetime | None],
+    ) -> Iterator[Measurement]:
+        """Yield the loads over a limit that some host gets, although it is open which one."""
+        traffic = cast("HourlyPuts", self._traffic)
+        outage = outage_case(case)
+        down = down_qmgrs(outage) | self._paths.network.down
+        puts = [put for put in traffic.messages if put.qmgr not in down]
+        paths = paths_during(self._paths, {outage: puts})[outage]
+        for index, hour in enumerate(traffic.hours):
+            own = traffic.handles and HandlesInHour(traffic.handles, index)
+            counts = {put: traffic.messages[put][index] * statement.traffic_factor for put in puts}
+            streams = (Stream(paths, put, count, own) for put, count in counts.items() if count)
+            if hour in hours and (overload := certain_overload(fact, streams)):
+                names, load = overload
+                text = f"one of {first_names(names)} gets at least {counted(ceil(load), 'message')}"
+                yield Measurement(load, f"{text} {self._when(hour)}")
+
+    def _when(self, hour: datetime | None) -> str:
+        return f"in the hour from {hour_text(hour, self._zone)}" if hour else "per hour"
 
     def _possible_loads(
         self, fact: LoadFact, name: str, loads: Loads, keys: Sequence[Loaded]
-    ) -> Iterator[Measurement]:
+    ) -> tuple[list[Measurement], Figure]:
         peak = loads.peak(keys)
         messages = round(peak.messages)  # As in the sweep's grid.
-        when = f"in the hour from {hour_text(peak.hour, self._zone)}" if peak.hour else "per hour"
+        when = self._when(peak.hour)
         estimates = "; ".join(sorted(peak.estimates))
         caveat = f" (an estimate: {estimates})" if estimates else ""
         if self._traffic and self._traffic.expired:
             caveat += f" ({self._traffic.expired})"
-        yield Measurement(messages, f"{name} gets {counted(messages, 'message')} {when}{caveat}")
+        text = f"{name} gets {counted(messages, 'message')} {when}{caveat}"
+        values = [Measurement(messages, text)]
+        most = ceil(peak.messages)
+        reason = ROTATION_REASON
         if risk := loads.risk(keys, fact.most):
-            text = f"{name} can get {counted(risk.messages, 'message')} in an hour: {risk.reason}"
-            yield Measurement(risk.messages, text)
+            most, reason = risk
+        if most > messages:
+            text = f"{name} can get {counted(most, 'message')} in an hour: {reason}"
+            values.append(Measurement(most, text))
+        least = messages
+        if most > fact.most:
+            least, why_less = loads.floor(keys, fact.most)
+            reason = (why_less if messages > fact.most else "") or reason
+        extent = Extent(min(least, most) - messages, most - messages)
+        return values, Figure(messages, [Swing(extent, reason)])
 
 
-def _outcome(values: Sequence[Measurement], required: Requirement, case: str) -> CaseOutcome:
+def _outcome(found: _Measured, required: Requirement) -> CaseOutcome:
     """Return the outcome of an expected value, or of an extreme if only that fails."""
-    expected, *extremes = (case_outcome(value, required, case) for value in values)
-    failing = [outcome for outcome in (expected, *extremes) if not outcome.holds]
-    if not failing:
+    case = case_text(found.case)
+    expected, *extremes = (case_outcome(value, required, case) for value in found.values)
+    if found.figure is None:
         return expected
-    worst = max(failing, key=lambda outcome: outcome.violation)
-    if expected.holds:
-        return worst
-    # A review must see a change that makes it worse, even if the extreme stays as it was.
-    return expected._replace(violation=expected.violation + worst.violation)
-
-
-def load_name(fact: LoadFact, host: str, channel: str = "") -> str:
-    """Name one of the hosts or channels that a limit covers."""
-    return str(Gauge(host, fact.queue or "", channel))
+    verdict = found.figure.verdict(required)
+    if verdict == Verdict.OK:
+        return expected._replace(holds=True)
+    outcome = max((expected, *extremes), key=lambda each: (not each.holds, each.violation))
+    if not expected.holds:
+        # A review must see a change that makes it worse, even if the extreme stays as it was.
+        outcome = expected._replace(violation=expected.violation + outcome.violation)
+    if verdict == Verdict.UNKNOWN and outcome.result == expected.result:
+        text = f"{expected.result.found}, but that is not certain: {found.figure.reason}"
+        outcome = outcome._replace(result=CaseResult(case, text))
+    return outcome._replace(holds=False, is_unproven=verdict == Verdict.UNKNOWN)
 
 
 def loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
@@ -347,23 +422,19 @@ class _Shift(NamedTuple):
 
     Attributes:
         competing: those that it gains, or loses if negative, because other queues take turns.
-        up: those that bindings, or the order of the puts, can add to that.
-        down: those that they can take away.
-        reason: describes the bindings.
+        swing: those that bindings, or the order of the puts, can add to that or take away.
         caveat: what the expected share assumes.
     """
 
     competing: float
-    up: float = 0.0
-    down: float = 0.0
-    reason: str = ""
+    swing: Swing | None = None
     caveat: str = ""
 
 
 def _possible_shares(
-    paths: Paths, mix: _Mix, target: Target, shifts: Sequence[_Shift]
-) -> Iterator[Measurement]:
-    """Yield a target's expected share, and the highest and the lowest that are possible."""
+    case: CaseClauses, paths: Paths, mix: _Mix, target: Target, shifts: Sequence[_Shift]
+) -> _Measured:
+    """Measure a target's expected share, and the highest and the lowest that are possible."""
     reached = total = 0.0
     for put, messages in mix.items():
         portion = portion_of(paths, put, target)
@@ -371,22 +442,20 @@ def _possible_shares(
         total += messages * portion.total
     senders = first_names(sorted({put.qmgr for put in mix}))
     if not total:
-        yield Measurement(None, f"no message from {senders} reaches {target.queue}")
-        return
+        text = f"no message from {senders} reaches {target.queue}"
+        return _Measured(case, [Measurement(None, text)])
     competing = sum(shift.competing for shift in shifts)
     share = min(max((reached + competing) / total, 0.0), 1.0)
     name = f"the share of {target.text}"
     why = ", because other queues take turns on the same channels" if competing else ""
     if caveat := max((shift.caveat for shift in shifts), default=""):
         why += f" (an estimate: {caveat})"
-    yield Measurement(share, f"{name} is {precise_percent(share)} (from {senders}){why}")
-
-    if any(shift.reason for shift in shifts):
-        _, ups, downs, reasons, _ = zip(*shifts, strict=True)
-        for sign, moved in ((1, ups), (-1, downs)):
-            extreme = min(max(share + sign * sum(moved) / total, 0.0), 1.0)
-            why = reasons[moved.index(max(moved))]
-            yield Measurement(extreme, f"{name} can be {precise_percent(extreme)}: {why}")
+    values = [Measurement(share, f"{name} is {precise_percent(share)} (from {senders}){why}")]
+    figure = Figure(share * total, [shift.swing for shift in shifts if shift.swing], total)
+    for extreme in reversed(figure.extent) if figure.reason else ():
+        text = f"{name} can be {precise_percent(extreme)}: {figure.reason}"
+        values.append(Measurement(extreme, text))
+    return _Measured(case, values, figure)
 
 
 def _shifts(
@@ -396,18 +465,16 @@ def _shifts(
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.
         own_handles = handles if handles and put in handles.puts else None
-        for position, (flow_hop, visits) in enumerate(visited_flow_hops(paths.flow(put))):
+        for flow_hop, visits, is_by_channel, is_bound in visits_of(paths.flow(put), put):
             hop = flow_hop.hop
-            is_by_channel = position > 0 or put.via == Via.CLUSTER
-            is_bound = keeps_its_choice(hop, is_by_channel=is_by_channel)
             sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
             takes_turns = bool(loads and own_handles and loads.takes_turns(hop.place))
             if not (takes_turns or (is_bound and (is_by_channel or own_handles))):
                 continue
-            routes = reach_by_route(paths, flow_hop, target)
+            portions = portions_by_route(paths, flow_hop, target)
+            routes = [(branch, portion.reached) for branch, portion in portions]
             parts = [part for _, part in routes]
-            span = max(parts) - min(parts)
-            if span <= SHARE_TOLERANCE:
+            if max(parts) - min(parts) <= SHARE_TOLERANCE:
                 continue
             by_weights = sum(branch.share * part for branch, part in routes)
             expected = sum(_share_of(branch, sampled) * part for branch, part in routes)
@@ -418,22 +485,25 @@ def _shifts(
             if not is_bound:
                 yield _Shift(competing)
                 continue
-            reason = channel_reason(hop.place.qmgr)
-            if own_handles and not is_by_channel:
-                is_competing = bool(loads and loads.is_competing(hop.place))
-                span *= own_handles.movable(hop, is_competing=is_competing)[0]
-                reason = own_handles.reason(hop)
-            up = passing * min(span, max(parts) - expected)
-            down = passing * min(span, expected - min(parts))
-            yield _Shift(competing, up, down, reason)
+            swing = binding_swing(
+                hop,
+                parts,
+                expected,
+                passing,
+                HandlesInHour(own_handles) if own_handles and not is_by_channel else None,
+                is_competing=bool(loads and loads.is_competing(hop.place)),
+                is_rounded=True,
+            )
+            yield _Shift(competing, swing)
 
     if loads and stakes:
-        least, most = loads.shifts_by_order(stakes)
-        # What the order does wherever the rotations stand is part of the expected share.
-        certain = min(max(0.0, least), most)
-        caveat = Estimate.STATED if loads.hours == [None] else ""
-        reason = ORDER_REASON if least < most else ""
-        yield _Shift(certain, most - certain, certain - least, reason, caveat)
+        yield _Shift(0.0, caveat=Estimate.STATED if loads.hours == [None] else "")
+        for trials in loads.shifts_by_order(stakes):
+            # What the order does wherever the rotation stands is part of the expected share.
+            least, most = hull(trials)
+            certain = min(max(0.0, least), most)
+            rest = [Extent(trial.least - certain, trial.most - certain) for trial in trials]
+            yield _Shift(certain, Swing.among(rest, ORDER_REASON))
 
 
 def _stake(

@@ -10,7 +10,7 @@ Source: SEMANTICS 6.
 
 from collections import defaultdict
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 from math import lcm
@@ -31,6 +31,7 @@ from clwl_spark.routing.intake.messages import valid_messages
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.snapshots.catalog import SnapshotRef
+from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.tables import MESSAGES
@@ -43,6 +44,10 @@ from clwl_spark.tools.shared.weighted_puts import EVER
 ByHour = NDArray[np.float64]
 """Messages in each hour of some traffic."""
 
+FEW_MESSAGES: Final = 10
+"""For a share, handles and groups of up to this size are rounded whole."""
+_MOST_SIZES: Final = 8
+"""The largest handles of an hour whose sizes are read. Smaller ones can add up to anything."""
 _LENGTHS: Final = range(2, 13)
 """The lengths of the rotations, in turns, for which the messages are added up by turn."""
 _SHORT_LIVED: Final = 10 * MINUTE
@@ -88,6 +93,7 @@ class Handles:
         hours: as in `HourlyPuts`. With only None, the whole period is one hour.
         are_stored: the puts are the lake's messages. Stated ones have no open_id or group_id.
         setting: the value of `null_open_id`; blank = the lake's, if it has one.
+        already_read: the results of the queries, which a copy for another snapshot shares.
     """
 
     lake: Lake
@@ -96,6 +102,7 @@ class Handles:
     hours: Sequence[datetime | None]
     are_stored: bool
     setting: str
+    already_read: Memo = field(default_factory=Memo, compare=False, repr=False)
 
     def movable(self, hop: Hop, *, is_competing: bool = False) -> ByHour:
         """Return the fraction of a put's messages that bindings can take to another route.
@@ -106,13 +113,14 @@ class Handles:
         opens = self._opens_of(hop)
         if opens is None:
             return np.full(len(self.hours), float(not self._chooses_each_time(hop)))
-        # The rotation repeats after `length` choices.
-        steps = {route.key: route.step for route in routes_of(hop)}.values()
-        length = sum(lcm(*steps) // step for step in steps)
+        length = _rotation_length(hop)
         # Where the turn of an open is not known, its host is a matter of chance. That is also so of
         # a long-lived handle, which may have been opened before the period.
-        is_regular = length in _LENGTHS and not is_competing
-        squares = opens.long_squares if is_regular else opens.squares
+        squares = opens.squares if is_competing else opens.long_squares
+        if length not in _LENGTHS:
+            # Each host still gets its number of opens, so only their unequal sizes are left.
+            new = opens.messages - opens.carried
+            squares = np.maximum(squares, opens.squares + new - new**2 / opens.opens.clip(min=1))
         chance = _DEVIATIONS * np.sqrt(squares) / 2
         surplus = opens.surplus[_LENGTHS.index(length)] if length in _LENGTHS else 0
         # An open that we do not see takes a turn too, so any one handle can be elsewhere.
@@ -122,6 +130,41 @@ class Handles:
         # Puts that each have their own open are as good as unbound, and `order.py` follows those.
         free = np.where(opens.are_single, 0, np.maximum(opens.carried + shifted, opens.unstated))
         return (free / opens.messages.clip(min=1)).clip(0, 1)  # type: ignore[no-any-return]
+
+    def rounding(self, hop: Hop) -> ByHour:
+        """Return the part of `movable` that only rounds small handles whole, as a share may."""
+        opens = self._opens_of(hop)
+        if opens is None:
+            return np.zeros(len(self.hours))
+        size = opens.messages / opens.opens.clip(min=1)
+        length = _rotation_length(hop)
+        # The opens of an unfinished rotation exceed the average turn, even if all have one size.
+        unfinished = opens.opens % length if length in _LENGTHS else 0
+        messages = FEW_MESSAGES + size * unfinished * (1 - unfinished / length)
+        return np.where(size <= FEW_MESSAGES, messages / opens.messages.clip(min=1), 0)
+
+    def carried(self, hop: Hop) -> ByHour:
+        """Return the fraction of a put's messages whose handle can be from an earlier hour."""
+        opens = self._opens_of(hop)
+        if opens is None:
+            return self.movable(hop)
+        return np.maximum(opens.carried, opens.unstated) / opens.messages.clip(min=1)  # type: ignore[no-any-return]
+
+    def sizes(self, hop: Hop, hour: int, *, among: float) -> list[float]:
+        """Return the messages of an hour's largest handles, if those are known.
+
+        Args:
+            among: the messages in question. Nothing is known about a part of the hour's.
+        """
+        opens = self._opens_of(hop)
+        if opens is None:
+            keeps_one = self.is_stated and not (self.are_stored or self._chooses_each_time(hop))
+            return [among] if keeps_one else []
+        if opens.unstated[hour] or round(among) != opens.messages[hour]:
+            return []
+        sizes = self.already_read.get(("sizes", *self._query), self._read_sizes)
+        start = optional_epoch_micros(self.hours[hour]) or 0
+        return sizes.get((_target(hop.place), start), [])
 
     def choosing(self, hop: Hop) -> ByHour:
         """Return the fraction of a put's messages that take a turn; 0 for a few handles."""
@@ -137,7 +180,7 @@ class Handles:
         if effective_bind(hop) == Bind.ON_GROUP:
             return f"{puts} keep each message group on one host"
         opens = self._opens_of(hop)
-        if opens.unstated.any() if opens else not self._is_stated:
+        if opens.unstated.any() if opens else not self.is_stated:
             return (
                 f"{puts} bind on open and have no open_id, so they may share one handle. If each "
                 "has its own, pass --set null_open_id=own"
@@ -145,12 +188,13 @@ class Handles:
         return f"{puts} bind on open, so each handle keeps its messages on one host"
 
     @cached_property
-    def _is_stated(self) -> bool:
+    def is_stated(self) -> bool:
+        """Whether the user has said what a put without an open_id means."""
         return bool(self.setting) or are_handles_stated(self.lake)
 
     @property
     def _are_opens_separate(self) -> bool:
-        return self._is_stated and not self.paths.rule_set.semantics.shares_null_opens
+        return self.is_stated and not self.paths.rule_set.semantics.shares_null_opens
 
     def _chooses_each_time(self, hop: Hop) -> bool:
         """Return whether a put is a stated one that binds nothing."""
@@ -162,7 +206,26 @@ class Handles:
 
     @cached_property
     def _opens(self) -> dict[tuple[str, ...], _Opens]:
-        targets = self._targets()
+        return self.already_read.get(("opens", *self._query), self._read_opens)
+
+    @property
+    def _query(self) -> tuple[object, ...]:
+        """All that the queries depend on. Most snapshots of a period agree in it."""
+        return tuple(self.hours), tuple(self._targets.items())
+
+    def _read_sizes(self) -> dict[tuple[tuple[str, ...], int], list[float]]:
+        largest_first = Window.partitionBy("target", "hour").orderBy(F.desc("messages"))
+        handles = self._choices(self._targets).where(F.col("messages") > 1)
+        ranked = handles.withColumn("rank", F.row_number().over(largest_first))
+        largest = ranked.where(F.col("rank") <= _MOST_SIZES).select("target", "hour", "messages")
+        names = list(self._targets)
+        sizes = defaultdict(list)
+        for row in to_arrow(largest).to_pylist():
+            sizes[names[row["target"]], row["hour"]].append(float(row["messages"]))
+        return sizes
+
+    def _read_opens(self) -> dict[tuple[str, ...], _Opens]:
+        targets = self._targets
         if not targets:
             return {}
         position = {optional_epoch_micros(hour): index for index, hour in enumerate(self.hours)}
@@ -180,6 +243,7 @@ class Handles:
             for number, rows in figures.items()
         }
 
+    @cached_property
     def _targets(self) -> dict[tuple[str, ...], tuple[int, str]]:
         """Return the rotation and bind option of each put that binds, or takes turns with one."""
         rotations: dict[object, dict[tuple[str, ...], str]] = defaultdict(dict)
@@ -212,7 +276,7 @@ class Handles:
         handle = F.when(on_open, F.coalesce(F.col(c.OPEN_ID).cast("string"), null_open)).when(
             F.col("option") == Bind.ON_GROUP.value, F.hex(c.GROUP_ID)
         )
-        is_unstated = on_open & F.isnull(c.OPEN_ID) & F.lit(not self._is_stated)
+        is_unstated = on_open & F.isnull(c.OPEN_ID) & F.lit(not self.is_stated)
         hour = F.expr(round_down_sql(c.PUT_TIME, HOUR, lake_zone(self.lake)))
         messages = messages.select(
             *("target", "rotation", c.PUT_SEQ),
@@ -271,6 +335,12 @@ def _by_turn(choices: DataFrame) -> DataFrame:
 def channel_reason(gateway: str) -> str:
     """Explain why the messages that a gateway forwards need not follow the weights."""
     return f"{gateway} binds all messages of a channel to one host, because of DEFBIND(OPEN)"
+
+
+def _rotation_length(hop: Hop) -> int:
+    """Return the choices after which a hop's rotation repeats."""
+    steps = {route.key: route.step for route in routes_of(hop)}.values()
+    return sum(lcm(*steps) // step for step in steps)
 
 
 def _target(put: Put) -> tuple[str, ...]:

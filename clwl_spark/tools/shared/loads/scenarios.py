@@ -16,7 +16,7 @@ from datetime import datetime
 from enum import StrEnum
 from functools import cached_property
 from itertools import chain
-from math import sqrt
+from math import floor, sqrt
 from operator import attrgetter
 from typing import Final, NamedTuple, cast
 
@@ -31,6 +31,7 @@ from clwl_spark.routing.paths.changes.outages import OutageCase, down_qmgrs, flo
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Hop, Put
+from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.snapshot import Memo
 from clwl_spark.tables import columns as c
@@ -136,7 +137,7 @@ class Peak(NamedTuple):
 
 
 class Risk(NamedTuple):
-    """The most messages that bindings and the order allow in an hour, and what adds the most."""
+    """An extreme of an hour's messages that bindings and the order allow, and its main cause."""
 
     messages: int
     reason: str
@@ -236,7 +237,7 @@ class Loads:
         if round(ceiling.max()) <= limit:
             return None
         by_order = self._turns.rise(stakes)
-        by_bindings, reasons = self._bindings.rise(nodes)
+        by_bindings, reasons = self._bindings.shift(nodes, is_up=True)
         most = expected + by_order + by_bindings
         hour = most.argmax()
         if round(most[hour]) <= max(limit, round(expected.max())):
@@ -244,8 +245,22 @@ class Loads:
         is_bound = by_bindings[hour] > by_order[hour]
         return Risk(round(most[hour]), reasons[hour] if is_bound else ORDER_REASON)
 
-    def shifts_by_order(self, stakes: Iterable[tuple[Put, Stake]]) -> tuple[float, float]:
-        """Return the least and the most that the order adds to some stakes in the whole period.
+    def floor(self, keys: Iterable[Loaded], limit: int) -> Risk:
+        """Return the best case of `peak`: what some hour has wherever the messages go."""
+        return max(self._floor_at(nodes, limit) for nodes in self._numbers(keys) if nodes)
+
+    def _floor_at(self, nodes: Sequence[int], limit: int) -> Risk:
+        stakes = self._turns.stakes_in(nodes, limit)
+        losses = {put: Stake(-stake.parts, stake.shares) for put, stake in stakes.items()}
+        by_order = self._turns.rise(losses)
+        by_bindings, reasons = self._bindings.shift(nodes, is_up=False)
+        least = self._flows.circuit.messages[nodes].sum(axis=0) - by_order - by_bindings
+        hour = least.argmax()
+        reason = ORDER_REASON if by_order[hour] > by_bindings[hour] else reasons[hour]
+        return Risk(floor(round(least[hour], _DIGITS)), reason)
+
+    def shifts_by_order(self, stakes: Iterable[tuple[Put, Stake]]) -> list[list[Extent]]:
+        """Return what the order adds to some stakes in the whole period, by group and trial.
 
         A stake's parts are for all messages of its place. Those of one place are added up.
         """
@@ -598,15 +613,18 @@ class _Bindings:
         rows = np.flatnonzero(np.isin(targets, nodes))
         return (messages[sources[rows]] * rise[rows]).sum(axis=0)
 
-    def rise(self, nodes: Sequence[int]) -> tuple[ByHour, list[str]]:
-        """Return the most that bindings add to some nodes, and by hour the one that adds most."""
+    def shift(self, nodes: Sequence[int], *, is_up: bool) -> tuple[ByHour, list[str]]:
+        """Return the most that bindings add to some nodes or take away, and by hour the cause."""
         flows = self._flows
-        ceiling = self.ceiling(nodes)
-        if not ceiling.any():
-            return ceiling, [""] * len(ceiling)
+        hours = flows.circuit.messages.shape[1]
+        if not self.swings:
+            return np.zeros(hours), [""] * hours
         sources, targets, rise, span = self._rows
         rows = np.flatnonzero(np.isin(targets, nodes))
-        gains = flows.circuit.messages[sources[rows]] * rise[rows]
+        room = rise[rows] if is_up else span[rows, None] - rise[rows]
+        gains = flows.circuit.messages[sources[rows]] * room
+        if not gains.any():
+            return np.zeros(hours), [""] * hours
         puts = [cast("Put", flows.nodes.keys[source]) for source in sources[rows].tolist()]
         own = np.array([flows.own_messages(put) for put in puts])
         forwarded = flows.circuit.messages[sources[rows]] - own
@@ -820,9 +838,9 @@ class _Turns:
             np.add.at(by_trial.T, order.hours, (rise * order.scales).T)
         return by_trial.max(axis=0) * self._orders.factor
 
-    def total_shifts(self, stakes: Mapping[Put, Stake]) -> tuple[float, float]:
-        """Return the least and the most that patterns in the order add in the whole period."""
-        least = most = 0.0
+    def total_shifts(self, stakes: Mapping[Put, Stake]) -> list[list[Extent]]:
+        """Return what patterns in the order add in the whole period, by group and trial."""
+        by_group = []
         for number, order, shifts, variance in self._shifts(stakes):
             # A whole hour continues the rotation of the one before. A stretch starts anywhere.
             is_whole = order.scales == 1
@@ -830,9 +848,10 @@ class _Turns:
             in_others = shifts * order.scales * (_is_clear(shifts, variance) & ~is_whole)
             messages = np.sum(list(self._orders.groups[number].values()), axis=0)
             unread = messages.sum() / messages[np.unique(order.hours)].sum()
-            least += unread * (in_whole.min() + in_others.min(axis=0).sum())
-            most += unread * (in_whole.max() + in_others.max(axis=0).sum())
-        return least, most
+            least = unread * (in_whole + in_others.min(axis=0).sum())
+            most = unread * (in_whole + in_others.max(axis=0).sum())
+            by_group.append(list(map(Extent, least.tolist(), most.tolist())))
+        return by_group
 
     def _shifts(
         self, stakes: Mapping[Put, Stake]

@@ -52,7 +52,7 @@ FAILING = {
     "load(LOCAL.IN on LOCAL.LIVE1) <= 31 per hour": "CLWLWGHT(65)",
 }
 WITHOUT_A_CHANGE = {
-    "share(BIND.IN to BIND.LIVE1) between 45% and 55%": "bound",
+    "share(BIND.IN to BIND.LIVE1) between 45% and 55%": "each handle",
     "load(SPIKE.IN on SPIKE.LIVE1) <= 50 per hour": "No recent change",
     "load(SPIKE.LIVE1) <= 50 per hour": "No recent change",
     "standby(LOCAL.IN on LOCAL.DR)": "CLWLUSEQ",

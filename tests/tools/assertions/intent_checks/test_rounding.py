@@ -120,4 +120,4 @@ def test_a_handle_of_the_hour_before_is_rounded_whole_only_if_few_messages_remai
 @pytest.mark.parametrize("name", [*SKEWED, "TURNS"])
 def test_an_hour_that_is_off_by_more_than_rounding_fails(failures, name):
     (row,) = failures[name]
-    assert ("bound" in row["detail"]) == (name in SKEWED)
+    assert ("each handle" in row["detail"]) == (name in SKEWED)

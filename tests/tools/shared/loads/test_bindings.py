@@ -115,7 +115,9 @@ def results(lake, tmp_path_factory):
 @pytest.mark.parametrize(("name", "reason"), UNSAFE.items())
 def test_an_assertion_that_bindings_can_break_fails_and_names_them(results, fact, name, reason):
     result = results[fact(name)]
-    assert result["verdict"] == "FAILED"
+    # All messages of one handle are too many or too few for an even share, wherever they go.
+    is_certain = fact is share_of and name in ("ONE", "GROUP", "GATE")
+    assert result["verdict"] == ("FAILED" if is_certain else "UNKNOWN")
     assert reason in str(result)
 
 
@@ -156,7 +158,7 @@ def test_a_review_sees_a_higher_load_although_the_worst_case_failed_before(lake,
     file = declare(tmp_path, ["load(ONE.Q on ONE.A) <= 35 per hour"])
     script = tmp_path / "ONE.A.mqsc"
     script.write_text("ALTER CHANNEL(ONE.ONE.A) CHLTYPE(CLUSRCVR) CLWLWGHT(99)\n")
-    assert lake.review(script=script, assertions=file).verdict == "harm"
+    assert lake.review(script=script, assertions=file).verdict == "unknown"
 
 
 @pytest.mark.slow
@@ -164,7 +166,7 @@ def test_a_review_sees_a_higher_load_although_the_worst_case_failed_before(lake,
 def test_handles_are_counted_on_spark(lake, tmp_path):
     facts = [limit_of(name) for name in ("TURNS", "GROUP", "SHORT")] + [share_of("VARIED")]
     results = lake.assert_(declare(tmp_path, facts)).to_json()["results"]
-    assert [result["verdict"] for result in results] == ["FAILED", "FAILED", "PASSED", "PASSED"]
+    assert [result["verdict"] for result in results] == ["UNKNOWN", "UNKNOWN", "PASSED", "PASSED"]
 
 
 @pytest.mark.parametrize(("setting", "code"), [([], 1), (["--set", "null_open_id=own"], 0)])

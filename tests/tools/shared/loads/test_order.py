@@ -102,13 +102,17 @@ HOLDING = [
     # A takes every turn of LOG.R, so it is always B's turn for LOG.Q.
     limit_of("LOG", 0.4),
 ]
-BROKEN = [
-    *(fact(name) for name in UNSAFE for fact in (limit_of, share_of)),
+UNPROVEN = [
+    *(limit_of(name) for name in UNSAFE),
     *(limit_of(name, 0.99, host) for name in ("TURN", "GATE", "TWIN") for host in "AB"),
     limit_of("TURN", 1.9, more=" and traffic times 2"),
+    "load(THREE.Q on THREE.B) <= 99 per hour",
+]
+"""These hold from some starts of the rotation, and the next from none."""
+BROKEN = [
+    *(share_of(name) for name in UNSAFE),
     limit_of("LOG", 0.9, "B"),
     limit_of("REPLY", 0.9, "B"),
-    "load(THREE.Q on THREE.B) <= 99 per hour",
     "load(LOG.B) <= 90 per hour when LOG.C down",
     "share(LOG.Q to LOG.B) between 60% and 90% when LOG.C down",
 ]
@@ -127,7 +131,7 @@ def check(lake, folder, facts, **options):
 
 @pytest.fixture(scope="module")
 def results(lake, tmp_path_factory):
-    facts = list(dict.fromkeys(HOLDING + BROKEN))
+    facts = list(dict.fromkeys(HOLDING + UNPROVEN + BROKEN))
     return dict(zip(facts, check(lake, tmp_path_factory.mktemp("facts"), facts), strict=True))
 
 
@@ -144,9 +148,9 @@ def reads(monkeypatch):
 
 
 @pytest.mark.core
-@pytest.mark.parametrize("fact", BROKEN)
-def test_an_assertion_that_the_order_can_break_fails(results, fact):
-    assert results[fact]["verdict"] == "FAILED", results[fact]
+@pytest.mark.parametrize("fact", UNPROVEN + BROKEN)
+def test_an_assertion_that_the_order_can_break_does_not_pass(results, fact):
+    assert results[fact]["verdict"] == ("FAILED" if fact in BROKEN else "UNKNOWN"), results[fact]
 
 
 @pytest.mark.core
@@ -160,7 +164,7 @@ def test_stretches_of_a_busy_hour_show_a_pattern_but_not_chance(lake, tmp_path, 
     monkeypatch.setattr(order, "_PUTS_PER_STRETCH", 200)
     facts = [fact(name) for name in ("LATE", "MIXED") for fact in (limit_of, share_of)]
     verdicts = [result["verdict"] for result in check(lake, tmp_path, facts)]
-    assert verdicts == ["FAILED", "FAILED", "PASSED", "PASSED"]
+    assert verdicts == ["UNKNOWN", "UNKNOWN", "PASSED", "PASSED"]
 
 
 def test_a_sweep_reads_the_order_once_and_shows_the_worst_case(lake, tmp_path, reads):
@@ -188,4 +192,4 @@ def test_the_result_for_stated_puts_says_that_they_have_no_order(lake, tmp_path)
 @pytest.mark.spark
 def test_the_order_is_read_on_spark(lake, tmp_path):
     results = check(lake, tmp_path, [limit_of("PAIR"), limit_of("MIXED")])
-    assert [result["verdict"] for result in results] == ["FAILED", "PASSED"]
+    assert [result["verdict"] for result in results] == ["UNKNOWN", "PASSED"]

@@ -1,0 +1,557 @@
+"""Turn the stored rows, which are one simulated draw, into a figure that covers every reading.
+
+The messages are pooled at each queue manager that chooses for them. What the draw made of such a
+choice is taken out of the stored figure, and the choice's swing takes its place. So the result is
+the same wherever the simulated rotations started.
+
+Source: SEMANTICS 11.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import cache, cached_property
+from math import ceil, floor, sqrt
+from operator import attrgetter
+from typing import Final, NamedTuple, Protocol
+
+import numpy as np
+from numpy.typing import NDArray
+
+from clwl_spark.checks.binding_notes import effective_bind
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, Bind, ObjectType, Persistence
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.flow_hops import FlowHop
+from clwl_spark.routing.paths.model import Branch, Hop, Put
+from clwl_spark.routing.paths.network import open_network
+from clwl_spark.routing.paths.readings import Extent
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.rows import group_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.assertions.intent_checks.bindings import (
+    HandlesInHour,
+    Stream,
+    Visit,
+    binding_swing,
+    visits_of,
+)
+from clwl_spark.tools.assertions.intent_checks.flows import Portion
+from clwl_spark.tools.assertions.intent_checks.judgement import (
+    NEGLIGIBLE,
+    ROTATION_REASON,
+    Figure,
+    Swing,
+)
+from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts, RouteKey, total_of
+from clwl_spark.tools.shared.loads.handles import FEW_MESSAGES, Handles, channel_reason
+from clwl_spark.tools.shared.loads.scenarios import ORDER_REASON, Loads, loads_during
+from clwl_spark.tools.shared.loads.traffic import HourlyPuts, hourly_puts
+
+_DEVIATIONS: Final = 4
+"""Each turn that another put takes on the same channels rounds a rotation again, up or down. These
+roundings add up to more than this many standard deviations in one hour of 15,000."""
+_COMPETITION_REASON: Final = "other queues take turns on the same channels"
+_RECORDED_REASON: Final = "MQ's records show these routes"
+_ByRoute = NDArray[np.float64]
+
+
+class Meter(Hashable, Protocol):
+    """Says which messages count for a share or a load."""
+
+    def of_group(self, group: Group) -> float:
+        """Return how much one message of a stored group adds."""
+
+    def of_put(self, snapshot_id: str, put: Put) -> float:
+        """Return how much one message of a put adds in the long run."""
+
+    def by_route(
+        self, snapshot_id: str, put: Put, flow_hop: FlowHop
+    ) -> Iterable[tuple[Branch, Portion]]:
+        """Return what one message adds on each route of a hop of a put's flow."""
+
+
+class Readings(NamedTuple):
+    """The figures for some stored messages.
+
+    Attributes:
+        every: covers all readings.
+        rounded: leaves out what a share is excused for, which is rounding and chance.
+        has_choice: some message could have gone elsewhere, so that there is something to round.
+    """
+
+    every: Figure
+    rounded: Figure
+    has_choice: bool
+
+
+class _Route(NamedTuple):
+    """A route, its share of the choices, and how much a message on it adds."""
+
+    key: RouteKey
+    share: float
+    reach: float
+
+
+class _Choice(NamedTuple):
+    visit: Visit
+    routes: tuple[_Route, ...]
+
+
+@dataclass
+class _Pool:
+    """The messages for which one queue manager chooses among the same routes.
+
+    Attributes:
+        choice, snapshot_id: those of its first messages.
+        times: the hours and snapshots of all of them.
+        passing: the messages that are expected here. Another draw can bring more than `counts`.
+        astray: what bound messages on other routes add, less what is expected of them.
+    """
+
+    choice: _Choice
+    snapshot_id: str
+    is_bound: bool
+    times: set[tuple[datetime, str]] = field(default_factory=set)
+    counts: Counter[RouteKey] = field(default_factory=Counter)
+    passing: float = 0.0
+    messages: float = 0.0
+    recorded: float = 0.0
+    astray: float = 0.0
+
+    @property
+    def hop(self) -> Hop:
+        return self.choice.visit.flow_hop.hop
+
+    @cached_property
+    def shares(self) -> _ByRoute:
+        return np.array([route.share for route in self.choice.routes])
+
+    @cached_property
+    def reaches(self) -> _ByRoute:
+        return np.array([route.reach for route in self.choice.routes])
+
+    @property
+    def expected(self) -> float:
+        return float(self.shares @ self.reaches)
+
+    @property
+    def drawn(self) -> _ByRoute:
+        return np.array([self.counts[route.key] for route in self.choice.routes], np.float64)
+
+    @property
+    def excess(self) -> _ByRoute:
+        """By route, the messages that the draw gave it beyond its share."""
+        return np.asarray(self.drawn - self.drawn.sum() * self.shares)
+
+    @property
+    def deviation(self) -> float:
+        """What the draw added to the figure at this choice."""
+        return float(self.excess @ self.reaches) + self.astray
+
+    @property
+    def open_part(self) -> float:
+        """The fraction of the messages whose route MQ has not recorded."""
+        return 1 - self.recorded / self.messages if self.messages else 1.0
+
+    def add(self, group: Group, meter: Meter) -> None:
+        qmgr = self.hop.place.qmgr
+        taken = [route.key for route in self.choice.routes if route.key in group.path.routes]
+        if taken:
+            self.counts[taken[0]] += group.messages  # type: ignore[assignment]
+        elif self.is_bound and any(sender == qmgr for sender, _, _ in group.path.routes):
+            self.astray += group.messages * (meter.of_group(group) - self.expected)
+        else:
+            return
+        self.messages += group.messages
+        self.recorded += group.recorded_on(qmgr)
+
+
+class Draws:
+    """Finds the readings of a period's stored messages.
+
+    Args:
+        returned_at: given a host and an hour, says when the host last came back into use without a
+            reset of the balancing; None if it did not. `is_thorough` looks through all history.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        rule_set: RuleSet,
+        counts: RoutedCounts,
+        returned_at: Callable[..., str | None],
+    ) -> None:
+        self._context = context
+        self._rule_set = rule_set
+        self._counts = counts
+        self._returned_at = returned_at
+        self.paths_of: Callable[[str], Paths] = cache(self._open_paths)
+        self._visits = cache(self._find_visits)
+        self._choices = cache(self._find_choices)
+        self._handles = cache(self._open_handles)
+        self._loads_under = cache(self._predict_loads)
+
+    def readings(
+        self,
+        groups: Sequence[Group],
+        meter: Meter,
+        drawn: float,
+        *,
+        total: float | None = None,
+        is_period: bool = False,
+    ) -> Readings:
+        """Return the readings of a figure that is `drawn` in the stored rows.
+
+        Args:
+            groups: the messages that can count, all of one hour unless `is_period`.
+            total: the messages of which the figure is a share; None for a load.
+        """
+        is_share = total is not None
+        pools = self._pools(groups, meter)
+        expected = drawn - sum(pool.deviation for pool in pools)
+        swings = [] if is_period else [*self._earlier_bindings(groups, meter, is_share=is_share)]
+        by_chance = []
+        for pool in pools:
+            if reason := self._catching_up(pool):
+                swings.append(self._catch_up_swing(pool, reason, is_share=is_share))
+                if pool.is_bound:
+                    swings.append(self._binding(pool, is_share=is_share, is_period=is_period))
+            elif pool.is_bound:
+                swings.append(self._binding(pool, is_share=is_share, is_period=is_period))
+                swings.append(_recorded_binding(pool, is_share=is_share))
+            elif self._has_pattern(pool):
+                swings.append(self._pattern(pool))
+            else:
+                by_chance.append(pool)
+
+        # Each queue manager has its own rotation, and all of them can be off the same way.
+        limits = [self._allowance(pool, pool.reaches) for pool in by_chance]
+        rounding = sum(rounding for rounding, _ in limits)
+        variance = sum(variance for _, variance in limits)
+        is_excused = _is_within(sum(pool.deviation for pool in by_chance), rounding, variance)
+        every = Figure(expected, [*swings, *map(_other_starts, by_chance)], total)
+        return Readings(
+            every, Figure(expected, swings, total) if is_excused else every, bool(pools)
+        )
+
+    def streams(self, groups: Iterable[Group]) -> Iterator[Stream]:
+        """Yield one hour's messages by snapshot and put."""
+        for (hour, snapshot_id, put), cell in _cells(groups).items():
+            if put.object_type == ObjectType.QUEUE:
+                own = self._handles_in(snapshot_id, hour)
+                yield Stream(self.paths_of(snapshot_id), put, total_of(cell), own)
+
+    def _pools(self, groups: Iterable[Group], meter: Meter) -> list[_Pool]:
+        pools: dict[Hashable, _Pool] = {}
+        for (hour, snapshot_id, put), cell in _cells(groups).items():
+            for choice in self._choices(snapshot_id, put, meter):
+                is_bound = self._binds(choice.visit, snapshot_id, hour)
+                # Puts share a rotation, but each has its own handles.
+                key = (choice.routes, choice.visit.flow_hop.hop.place if is_bound else None)
+                pool = pools.setdefault(key, _Pool(choice, snapshot_id, is_bound))
+                pool.times.add((hour, snapshot_id))
+                pool.passing += total_of(cell) * choice.visit.times
+                for group in cell:
+                    pool.add(group, meter)
+        return list(pools.values())
+
+    def _find_choices(self, snapshot_id: str, put: Put, meter: Meter) -> list[_Choice]:
+        """Return the choices in a put's flow that matter to a meter."""
+        choices = []
+        for visit in self._visits(snapshot_id, put):
+            hop = visit.flow_hop.hop
+            if len(hop.branches) <= 1 or hop.plan["choices"] != 1:
+                continue
+            reached: dict[RouteKey, float] = defaultdict(float)
+            counted: dict[RouteKey, float] = defaultdict(float)
+            for branch, portion in meter.by_route(snapshot_id, put, visit.flow_hop):
+                # The messages of a route that counts for nothing are not among the groups.
+                if (route := branch.route) and branch.share * portion.total > 0:
+                    channel = None if route[c.IS_LOCAL] else route[c.CHANNEL]
+                    key = (hop.place.qmgr, route[c.DEST_QMGR], channel)
+                    reached[key] += branch.share * portion.reached
+                    counted[key] += branch.share * portion.total
+            whole = sum(counted.values())
+            routes = [
+                _Route(key, part / whole, reached[key] / part) for key, part in counted.items()
+            ]
+            if routes and np.ptp([route.reach for route in routes]) > NEGLIGIBLE:
+                choices.append(_Choice(visit, tuple(routes)))
+        return choices
+
+    def _binds(self, visit: Visit, snapshot_id: str, hour: datetime) -> bool:
+        """Return whether some of an hour's messages may follow an earlier one at a hop."""
+        if not visit.is_bound or visit.is_by_channel:
+            return visit.is_bound
+        hop = visit.flow_hop.hop
+        own = self._handles_in(snapshot_id, hour)
+        if own is None:
+            return True
+        # The counts show that each message made its own choice, so the messages need not be read.
+        is_stated = own.handles.is_stated or effective_bind(hop) == Bind.ON_GROUP
+        if is_stated and hop.place not in self._bound_puts:
+            return False
+        return bool(own.handles.movable(hop)[own.hour])
+
+    def _binding(self, pool: _Pool, *, is_share: bool, is_period: bool) -> Swing:
+        own = None
+        if not pool.choice.visit.is_by_channel:
+            own = self._handles_in(pool.snapshot_id, None if is_period else min(pool.times)[0])
+        return binding_swing(
+            pool.hop,
+            pool.reaches.tolist(),
+            pool.expected,
+            pool.passing * pool.open_part,
+            own,
+            is_competing=bool(own) and self._is_competing(pool),
+            is_rounded=is_share,
+        )
+
+    def _earlier_bindings(
+        self, groups: Iterable[Group], meter: Meter, *, is_share: bool
+    ) -> Iterator[Swing]:
+        """Yield the swings of handles that can still be on a host which new opens no longer get."""
+        for (hour, snapshot_id, put), cell in _cells(groups).items():
+            earlier_ids = [
+                each for each in self.snapshots[put] if self._order[each] < self._order[snapshot_id]
+            ]
+            if put not in self._bound_puts and not earlier_ids:
+                continue
+            now = meter.of_put(snapshot_id, put)
+            if NEGLIGIBLE < now < 1 - NEGLIGIBLE:
+                continue  # Its choice has a swing from none to all.
+            messages = total_of(cell)
+            unrecorded = [(group, group.messages - group.recorded_on(put.qmgr)) for group in cell]
+            astray = sum(
+                count * abs(meter.of_group(group) - now)
+                for group, count in unrecorded
+                if group.path.is_bound and (group.host or is_share)
+            )
+            possible, reason = astray, "a handle or group stays with the host that it is bound to"
+            for earlier in earlier_ids:
+                for choice in self._choices(earlier, put, meter):
+                    kept, why = self._kept(choice.visit, earlier, hour)
+                    kept *= sum(count for _, count in unrecorded)
+                    if kept > possible:
+                        possible, reason = kept, why
+            if possible <= NEGLIGIBLE:
+                continue
+            # A few messages of a handle from the hour before are rounded away, like a small handle.
+            farthest = 0.0 if is_share and possible <= FEW_MESSAGES < messages else possible
+            sign = 1 if now <= NEGLIGIBLE else -1
+            yield Swing(Extent(*sorted((-sign * astray, sign * (farthest - astray)))), reason)
+
+    def _kept(self, visit: Visit, snapshot_id: str, hour: datetime) -> tuple[float, str]:
+        """Return the fraction of an hour's messages that can follow an older choice, and why."""
+        hop = visit.flow_hop.hop
+        if not self._binds(visit, snapshot_id, hour):
+            return 0.0, ""
+        own = None if visit.is_by_channel else self._handles_in(snapshot_id, hour)
+        if own is None:
+            return 1.0, channel_reason(hop.place.qmgr)
+        return own.handles.carried(hop)[own.hour], own.handles.reason(hop)
+
+    def _has_pattern(self, pool: _Pool) -> bool:
+        """Return whether some route of a pool misses its share by more than rounding and chance."""
+        return not all(
+            _is_within(excess, *self._allowance(pool, only_this))
+            for excess, only_this in zip(pool.excess, np.eye(len(pool.shares)), strict=True)
+        )
+
+    def _pattern(self, pool: _Pool) -> Swing:
+        """Return the swing of a pool whose messages clearly do not follow the weights."""
+        as_drawn = Extent(pool.deviation, pool.deviation)
+        if self._rule_set.exit_function:
+            return Swing(as_drawn, "the workload exit chooses so")
+        if pool.open_part <= NEGLIGIBLE:
+            return Swing(as_drawn, _RECORDED_REASON)
+        if self._is_competing(pool):
+            return Swing(as_drawn, _COMPETITION_REASON)
+        if np.ptp(pool.shares) <= NEGLIGIBLE:
+            return _other_starts(pool)._replace(reason=ORDER_REASON)
+        # Routes with different weights cannot just change places. As many messages as keep to the
+        # pattern in this draw can take any one route in another.
+        messages = pool.drawn.sum()
+        room = messages * np.where(pool.excess > 0, 1 - pool.shares, pool.shares)
+        in_step = messages * float((np.abs(pool.excess) / room).max())
+        ends = [in_step * (reach - pool.expected) for reach in pool.reaches]
+        return Swing.among(_points(pool, [pool.deviation, *ends]), ORDER_REASON)
+
+    def _catching_up(self, pool: _Pool) -> str:
+        """Explain that a route of a pool catches up on turns that it missed; blank if none does."""
+        if pool.open_part <= NEGLIGIBLE or not self._is_by_factor(pool):
+            return ""
+        # The order of the puts leaves each channel's total as it is, and catching up does not.
+        turns = self._all_turns(pool)
+        excess = turns - turns.sum() * pool.shares
+        ahead = int(excess.argmax())
+        rounding, _ = self._allowance(pool, np.eye(len(turns))[ahead])
+        if excess[ahead] <= rounding + NEGLIGIBLE:
+            return ""
+        host = pool.choice.routes[ahead].key[1]
+        last_hour, _ = max(pool.times)
+        time = self._returned_at(host, last_hour, is_thorough=False)
+        if time is None and not self._is_competing(pool):
+            time = self._returned_at(host, last_hour, is_thorough=True)
+        if time is None:
+            return ""
+        return (
+            f"clwl assumes that {host} catches up on the turns that it missed before {time}, as "
+            "after RESUME QMGR or PUT(ENABLED). MQ may instead restart its balancing. MQ's records "
+            "of the routes would show which it did"
+        )
+
+    def _catch_up_swing(self, pool: _Pool, reason: str, *, is_share: bool) -> Swing:
+        """Return the swing between catching up and a reset. A share counts only the reset."""
+        loads = self._loads_under(pool.snapshot_id)
+        sampled = loads.competing_shares(pool.hop.place) if loads else {}
+        shares = [
+            sampled.get((key[1], key[2] or ""), share) for key, share, _ in pool.choice.routes
+        ]
+        reset = pool.drawn.sum() * float((np.array(shares) - pool.shares) @ pool.reaches)
+        if is_share:
+            return Swing(Extent(reset, reset), _COMPETITION_REASON)
+        return Swing.among([Extent(each, each) for each in (reset, pool.deviation)], reason)
+
+    def _allowance(self, pool: _Pool, reaches: _ByRoute) -> tuple[float, float]:
+        """Return the messages by which a rotation is rounded, and the variance that chance adds."""
+        offsets = reaches - pool.shares @ reaches
+        # An hour can begin and end anywhere in a rotation. With equal weights, it is whole
+        # rotations and one part of another. A new snapshot can interrupt it.
+        parts = 2 if self._is_by_factor(pool) else 1
+        parts *= len({snapshot_id for _, snapshot_id in pool.times})
+        messages = pool.drawn.sum()
+        turns = self._all_turns(pool).sum()
+        others = max(1 - messages / turns, 0.0) if turns else 0.0
+        variance = messages * float(pool.shares @ offsets**2) * others
+        return parts * float(np.abs(offsets).sum()) / 2, variance
+
+    def _all_turns(self, pool: _Pool) -> _ByRoute:
+        """Return the choices of each route for all queues. Only remote routes have such counts."""
+        turns = self._counts.turns
+        return np.array(
+            [
+                sum(turns[*time, key] for time in pool.times) if key[2] else pool.counts[key]
+                for key, _, _ in pool.choice.routes
+            ],
+            np.float64,
+        )
+
+    def _is_by_factor(self, pool: _Pool) -> bool:
+        weights = {branch.route[c.CLWLWGHT] for branch in pool.hop.branches if branch.route}
+        return weights != {DEFAULT_WEIGHT} or self._rule_set.semantics.by_factor
+
+    def _is_competing(self, pool: _Pool) -> bool:
+        loads = self._loads_under(pool.snapshot_id)
+        return bool(loads and loads.is_competing(pool.hop.place))
+
+    def _open_paths(self, snapshot_id: str) -> Paths:
+        paths = Paths(open_network(self._context.lake, snapshot_id), self._rule_set)
+        paths.explore(self.snapshots)  # One planning pass is much faster than one for each put.
+        return paths
+
+    def _find_visits(self, snapshot_id: str, put: Put) -> list[Visit]:
+        return list(visits_of(self.paths_of(snapshot_id).flow(put), put))
+
+    @cached_property
+    def _bound_puts(self) -> set[Put]:
+        return {group.put for group in self._counts.groups if group.path.is_bound}
+
+    @cached_property
+    def snapshots(self) -> dict[Put, set[str]]:
+        """The snapshots under which each put was made."""
+        snapshots = defaultdict(set)
+        for group in self._counts.groups:
+            snapshots[group.put].add(group.snapshot_id)
+        return snapshots
+
+    @cached_property
+    def _order(self) -> dict[str, int]:
+        heads = snapshot_catalog(self._context.lake).valid
+        return defaultdict(int, {head.snapshot_id: index for index, head in enumerate(heads)})
+
+    @cached_property
+    def traffic(self) -> HourlyPuts | None:
+        """All puts of the period. Like the stored groups, they have no length or persistence."""
+        context = self._context
+        paths = self.paths_of(self._counts.groups[0].snapshot_id)
+        traffic = hourly_puts(context.lake, paths, null_open_id=context.settings.null_open_id)
+        if traffic is None:
+            return None
+        messages: dict[Put, NDArray[np.float64]] = {}
+        for put, by_hour in traffic.messages.items():
+            plain = replace(put, length=0, persistence=Persistence.UNKNOWN)
+            messages[plain] = messages.get(plain, 0) + by_hour
+        return replace(traffic, messages=messages)
+
+    def _open_handles(self, snapshot_id: str, *, is_period: bool = False) -> Handles | None:
+        traffic = self.traffic
+        if not (traffic and traffic.handles):
+            return None
+        return replace(
+            traffic.handles,
+            paths=self.paths_of(snapshot_id),
+            puts=traffic.messages,
+            hours=[None] if is_period else traffic.hours,
+        )
+
+    def _handles_in(self, snapshot_id: str, hour: datetime | None) -> HandlesInHour | None:
+        """Return the handles of an hour, or of the whole period for None."""
+        handles = self._handles(snapshot_id, is_period=hour is None)
+        if handles is None or hour not in handles.hours:
+            return None
+        return HandlesInHour(handles, handles.hours.index(hour))
+
+    def _predict_loads(self, snapshot_id: str) -> Loads | None:
+        if self.traffic is None:
+            return None
+        traffic = replace(self.traffic, handles=self._handles(snapshot_id, is_period=False))
+        ((_, loads),) = loads_during(self.paths_of(snapshot_id), traffic)
+        return loads
+
+
+def _cells(groups: Iterable[Group]) -> dict[tuple[datetime, str, Put], list[Group]]:
+    return group_by(groups, attrgetter("hour", "snapshot_id", "put"))
+
+
+def _is_within(deviation: float, rounding: float, variance: float) -> bool:
+    return abs(deviation) <= rounding + _DEVIATIONS * sqrt(variance) + NEGLIGIBLE
+
+
+def _recorded_binding(pool: _Pool, *, is_share: bool) -> Swing:
+    """Return what the bindings that MQ has recorded add. That is a fact, and not a reading."""
+    added = pool.deviation * (1 - pool.open_part)
+    if is_share and abs(added) <= FEW_MESSAGES / 2:  # A small handle is rounded whole.
+        added = 0.0
+    return Swing(Extent(added, added), f"{_RECORDED_REASON}, which handles or groups are bound to")
+
+
+def _other_starts(pool: _Pool) -> Swing:
+    """Return the swing of a rotation: another start gives each route what another one had."""
+    excess = np.sort(pool.excess)
+    reaches = np.sort(pool.reaches)
+    ends = [float(excess[::-1] @ reaches), float(excess @ reaches)]
+    values, routes = np.unique(reaches.round(9), return_counts=True)
+    if len(values) == 2 and routes.min() == 1:  # noqa: PLR2004
+        # One route differs from all others, so only its own messages matter.
+        sign = 1 if routes[1] == 1 else -1
+        parts = _points(pool, sign * excess * (values[1] - values[0]))
+    else:
+        least, most = _points(pool, ends)
+        parts = [Extent(least.least, most.most)]
+    if np.abs(excess).max() < 1 and np.isin(reaches, (0, 1)).all():
+        # With weights, a start can round up what this one has rounded down on every route.
+        expected = round(pool.drawn.sum() * pool.expected, 6)
+        parts += _points(pool, [floor(expected) - expected, ceil(expected) - expected])
+    return Swing.among(parts, ROTATION_REASON)
+
+
+def _points(pool: _Pool, deviations: Iterable[float]) -> list[Extent]:
+    """Return what other starts can add, given what they would add if no route were recorded."""
+    lowest, highest = pool.drawn.sum() * (np.sort(pool.reaches)[[0, -1]] - pool.expected)
+    possible = (min(max(each, lowest), highest) for each in deviations)
+    moved = (pool.deviation + pool.open_part * (each - pool.deviation) for each in possible)
+    return [Extent(float(each), float(each)) for each in moved]
