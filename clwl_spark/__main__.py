@@ -9,6 +9,8 @@ def run() -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, lambda number, _: os._exit(128 + number))
+    # No matrix here needs several cores, and OpenBLAS keeps all of them spinning after it loads.
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from clwl_spark.cli import program  # noqa: PLC0415
 
     program()

@@ -867,8 +867,9 @@ def _entries(node: ast.FunctionDef | ast.ClassDef, heading: str) -> list[tuple[s
 def _return_type(node: ast.FunctionDef) -> str:
     text = ast.unparse(node.returns or ast.Constant(None))
     # The results of tools are quoted, and named through a module that is imported on first use.
-    if "tool_results." in text:
-        return text.strip("'").replace("tool_results.", "")
+    for module in ("tool_results.", "prometheus_client."):
+        if module in text:
+            return text.strip("'").replace(module, "")
     return text.replace("'", '"')
 
 

@@ -3,6 +3,8 @@
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
+from clwl_spark.spark.collector import collector_paused
+
 if TYPE_CHECKING:
     from clwl_spark.api.chart import HostChart, LoadChart
     from clwl_spark.api.diagnosis import diagnose
@@ -108,7 +110,8 @@ def __getattr__(name: str) -> Any:  # noqa: ANN401  (whatever is exported)
     """Import an export on first use."""
     for module, names in _EXPORTS.items():
         if name in names:
-            return getattr(import_module(f"{__name__}.{module}"), name)
+            with collector_paused():
+                return getattr(import_module(f"{__name__}.{module}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

@@ -13,8 +13,8 @@ from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from clwl_spark.cli.base.exit_codes import WRONG_USAGE
 from clwl_spark.cli.base.options import Flag, declared_flags
-from clwl_spark.cli.base.runner import collector_paused
 from clwl_spark.cli.command_list import COMMANDS, command_module
+from clwl_spark.spark.collector import collector_paused
 from clwl_spark.spark.filesystem.locations import local_path
 from clwl_spark.version import __version__
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
@@ -15,6 +14,7 @@ from clwl_spark.cli.base.options import Options, TableAccess, flag, switch
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import HasJson
+from clwl_spark.spark.collector import collector_paused
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -269,25 +269,6 @@ def open_screen(
         options.command, log, quiet=common.quiet, verbose=common.verbose, with_spark=with_spark
     )
     return Screen(sys.stdout, as_json=common.as_json, quiet=common.quiet)
-
-
-@contextmanager
-def collector_paused() -> Iterator[None]:
-    """Pause garbage collection while large libraries are imported.
-
-    They create hundreds of thousands of objects that live as long as the process, so these go
-    straight into the oldest generation.
-    """
-    was_enabled, modules = gc.isenabled(), len(sys.modules)
-    gc.disable()
-    try:
-        yield
-    finally:
-        if len(sys.modules) > modules and not gc.get_freeze_count():
-            gc.freeze()
-            gc.unfreeze()
-        if was_enabled:
-            gc.enable()
 
 
 def _file_options(common: Common) -> LakeOrFiles | None:

@@ -15,7 +15,6 @@ from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, same_flag
 from clwl_spark.cli.base.runner import (
     Common,
-    collector_paused,
     open_lake,
     print_result,
     showing_progress,
@@ -24,6 +23,7 @@ from clwl_spark.cli.command_list import command_module, job_tool
 from clwl_spark.cli.commands import ingest, load, restate, route, validate
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.spark.collector import collector_paused
 from clwl_spark.spark.filesystem.locations import Location, parse_locations, parse_output_folder
 
 if TYPE_CHECKING:

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import TableAccess, TextParts, flag, switch
-from clwl_spark.cli.base.runner import Common, collector_paused, open_lake, showing_progress
+from clwl_spark.cli.base.runner import Common, open_lake, showing_progress
 from clwl_spark.cli.base.stated_puts import put_volumes, stated_puts
 from clwl_spark.cli.command_list import job_tool
 from clwl_spark.errors import UsageError
+from clwl_spark.spark.collector import collector_paused
 
 if TYPE_CHECKING:
     from clwl_spark.cli.screen.streams import Screen

@@ -33,7 +33,6 @@ from clwl_spark.routing.paths.subscriptions import Arrival, Subscription, find_s
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import pick, sum_by
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.materialize import keep_lazy
 from clwl_spark.tables import SUBSCRIPTIONS
 from clwl_spark.tables import columns as c
 
@@ -278,7 +277,9 @@ class Paths:
             Request(arrival.snapshot_id, arrival.qmgr, ObjectType.TOPIC.value, arrival.topic)
             for arrival in unmatched
         ]
-        matched = find_subscribers(unmatched, snapshot.topology_for(requests), keep_lazy)
+        topology = snapshot.topology_for(requests)
+        # The steps use each other's rows several times, so a lazy plan would multiply in size.
+        matched = find_subscribers(unmatched, topology, topology.keep(len(requests)))
         for arrival in unmatched:
             self.subscribers[arrival] = matched.get(arrival, [])
 

@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, switch
-from clwl_spark.cli.base.runner import Common, collector_paused, execute
+from clwl_spark.cli.base.runner import Common, execute
 from clwl_spark.cli.commands import ingest
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.rows import json_list
+from clwl_spark.spark.collector import collector_paused
 from clwl_spark.spark.filesystem.locations import Location, local_path
 
 if TYPE_CHECKING:

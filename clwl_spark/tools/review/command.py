@@ -129,7 +129,7 @@ def run(context: Context, options: ReviewOptions) -> Review:
     from clwl_spark.tools.assertions.intent import read_assertions
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
     from clwl_spark.tools.diagnose.traffic import recorded_puts
-    from clwl_spark.tools.review.inputs import ReviewInputs, read_recorded_traffic, review_inputs
+    from clwl_spark.tools.review.inputs import ReviewInputs, review_inputs
     from clwl_spark.tools.review.review import Criteria
     from clwl_spark.tools.review.screen import review_junit
 
@@ -144,6 +144,8 @@ def run(context: Context, options: ReviewOptions) -> Review:
     assertions = read_assertions(options.assertions)
     sources = [period]
     if options.traffic:
+        from clwl_spark.tools.review.recorded_traffic import read_recorded_traffic
+
         recorded = read_recorded_traffic(period, options.traffic)
         sources = [period, recorded] if recorded_puts(period) else [recorded]
     # Files can repeat the lake's messages, so their loads are checked apart and not added up.

@@ -12,11 +12,6 @@ from typing import NamedTuple
 
 from clwl_spark.errors import InputError, UsageError, first_names
 from clwl_spark.lakehouse.context import SNAPSHOT_TABLES, Context
-from clwl_spark.lakehouse.load.load import read_traffic_files as read_traffic
-from clwl_spark.lakehouse.load.model import FileOptions
-from clwl_spark.lakehouse.load.options import parse_read_options
-from clwl_spark.lakehouse.load.tabular.containers import PlainFile
-from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.owners import observer_notes
 from clwl_spark.mq.read.records import Reject
@@ -30,13 +25,13 @@ from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.rows import Row, group_by, without_empty
 from clwl_spark.snapshots.environments import infer_environments
-from clwl_spark.snapshots.input_files import find_definition_sources, find_sources, parse_each_file
+from clwl_spark.snapshots.input_files import find_definition_sources, parse_each_file
 from clwl_spark.snapshots.project import Project, absolute_path, find_project, project_for_file
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.filesystem.git import at_revision
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.diagnose.traffic import recorded_puts, tables_of_files
+from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.explain.explain import PlanCache
 from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, Concern, added_lines
 from clwl_spark.tools.review.repository import (
@@ -577,17 +572,3 @@ def _read_accept_file(path: Path) -> list[str]:
     """Read the names of intended changes from the .clwl-accept in a folder, or next to a file."""
     file = _accept_file(path)
     return read_accept_patterns(file) if file.exists() else []
-
-
-def read_recorded_traffic(context: Context, paths: Sequence[Path]) -> Context:
-    """Return a context whose only tables have the messages in some traffic files."""
-    spark = context.source.spark
-    # Only the hours matter here, so times without a zone need not be rejected.
-    file_options = FileOptions(reading=parse_read_options(None, context.zone.key, None))
-    files = [PlainFile(str(file), file) for file in find_sources(paths).files]
-    empty_lake = Lake.of(MemoryTables(spark, {}))
-    tables = tables_of_files(spark, read_traffic(empty_lake, files, file_options))
-    recorded = Context(tables, context.settings)
-    if not recorded_puts(recorded):
-        raise InputError("--traffic contains no messages; clwl load --dry-run shows why")
-    return recorded
