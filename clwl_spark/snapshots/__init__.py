@@ -14,6 +14,7 @@ is the *default view*. Read the four groups of modules in this order.
    - Before parsing: `collect`, `store_copies`, `archive`, `project`, `environments` and
      `project_proposal`.
    - Without a lake: `in_memory` builds snapshots `from_files`, `from_tables` or `from_frames`.
+   - A user's tables: `table_columns`, `table_values`, `table_history` and `table_gaps`.
    - Steps of the update: `cluster_moves`, `namelists`, `listeners`, `completeness` and
      `group_changes`.
 3. **Compare and examine.** `comparison` compares rows, and `diff` reports the changes.

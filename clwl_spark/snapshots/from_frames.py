@@ -6,8 +6,8 @@
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, tzinfo
 from typing import Final, TypeAlias
 
 import pandas as pd
@@ -57,16 +57,25 @@ class UserTable:
     Attributes:
         texts: its columns as text, under clwl's names. In a Spark DataFrame, `as_of` and `valid_to`
             can also be timestamps.
+        labels: the user's name of each column.
         unclear_flags: the columns in which 0 and 1 can be flags or MQ's constants.
+        zone: the time zone that is stated with its time column.
     """
 
     table: Table
     texts: pa.Table | DataFrame
-    unclear_flags: Collection[str] = ()
+    labels: Mapping[str, str]
+    unclear_flags: Collection[str]
+    zone: tzinfo | None
 
     @property
     def columns(self) -> list[str]:
         return list(self.texts.schema.names)
+
+    def in_memory(self) -> "UserTable":
+        """Return the table with all its rows on the driver, so that they are fetched only once."""
+        is_spark = isinstance(self.texts, DataFrame)
+        return replace(self, texts=to_arrow(self.texts)) if is_spark else self
 
 
 def open_tables(
@@ -114,9 +123,13 @@ def name_columns(
         raise UnmatchedColumnsError(faulty)
     return [
         UserTable(
-            TABLES[name], _as_texts(name, rows, matches[name].labels), matches[name].unclear_flags
+            TABLES[name],
+            _as_texts(name, opened[name], match.labels),
+            match.labels,
+            match.unclear_flags,
+            match.zone,
         )
-        for name, rows in opened.items()
+        for name, match in matches.items()
     ]
 
 
@@ -162,7 +175,7 @@ def _as_texts(name: str, rows: Frame | pa.Table, labels: Mapping[str, str]) -> p
             raise InputError(
                 f"table '{name}': column {label!r} cannot be read ({error}). Convert it to text"
             ) from error
-    return without_blank_rows(pa.table(texts), ignored=None)
+    return without_blank_rows(pa.table(texts))
 
 
 def _spark_cells(column: str, label: str, data_type: str) -> Column:
@@ -175,23 +188,17 @@ def _spark_cells(column: str, label: str, data_type: str) -> Column:
 
 def read_whole(table: UserTable) -> CleanRows:
     """Return the cleaned rows of a table without a time column, and their faults."""
-    texts = to_arrow(table.texts) if isinstance(table.texts, DataFrame) else table.texts
+    texts = table.in_memory().texts
     if c.SNAPSHOT_ID in texts.column_names and len(texts[c.SNAPSHOT_ID].unique()) > 1:
         raise InputError(
             f"table '{table.table.name}' has rows of several snapshots; filter it by snapshot_id"
         )
-    return clean_rows(table.table, texts, table.unclear_flags)
+    return clean_rows(table.table, texts, table.labels, table.unclear_flags)
 
 
-def checked_frames(
-    source: TableSource,
-    inputs: Mapping[str, TableInput],
-    snapshot: str,
-    fields: Fields | None = None,
-    ignore: Collection[str] = (),
-) -> Inspection:
+def checked_frames(source: TableSource, opened: Collection[UserTable], snapshot: str) -> Inspection:
     """Validate a user's tables, and return how they differ from the stored snapshot's rows."""
-    tables = snapshot_rows(open_tables(source.spark, inputs, fields or {}, ignore), snapshot)
+    tables = snapshot_rows(opened, snapshot)
     frames = {name: frame_at_hand(source.spark, rows) for name, rows in tables.items()}
     return inspect_snapshots(source, [snapshot], frames)
 

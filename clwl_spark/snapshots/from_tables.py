@@ -132,7 +132,9 @@ def read_table_files(
     files: Sequence[Path], encoding: str | None, fields: Mapping[str, str]
 ) -> pa.Table:
     """Read one table's files, with lower-case names. Raise `IngestError` if one is unreadable."""
-    mapped = {field.strip().lower() for field in fields.values()}
+    from clwl_spark.snapshots.table_columns import split_zone  # noqa: PLC0415
+
+    mapped = {split_zone(target, field)[0] for target, field in fields.items()}
     parts = []
     for file in files:
         try:

@@ -8,8 +8,10 @@ import glob
 import re
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from clwl_spark.errors import InputError, MissingColumnsError, UsageError, did_you_mean
 from clwl_spark.mq.attributes import KEYWORDS
@@ -21,6 +23,8 @@ from clwl_spark.tables import columns as c
 
 AS_OF: Final = "as_of"
 """The column that says when a row of a history was captured, or from when it is valid."""
+STATED_TIME: Final = "stated_time"
+"""A row's `as_of` as the user wrote it, by which an error names the row."""
 VALID_TO: Final = "valid_to"
 """The column that says when a row of a history has ended."""
 ENDED: Final = "ended"
@@ -40,7 +44,10 @@ CHANNEL_TYPES: Final = {"cluster_channels": "CLUSRCVR", "cluster_senders": "CLUS
 """The tables for channels of one type. Their `chltype` is only checked."""
 
 Fields = Mapping[str, str]
-"""`COLUMN` or `TABLE.COLUMN` -> the user's field; '' = leave the column empty."""
+"""`COLUMN` or `TABLE.COLUMN` -> the user's field; '' = leave the column empty.
+
+The field of `as_of` can be followed by its time zone, as in `valid_from:UTC`.
+"""
 
 _OTHER_KEYWORDS: Final = {
     c.QMGR: ("QMNAME", "CLUSQMGR"),
@@ -64,6 +71,12 @@ _EVERYDAY_WORDS: Final = ("SCOPE", "COUNT")
 _END_FIELDS: Final = re.compile(r"(dbt|dlt)?validto|endat|fivetranend")
 _DELETION_FIELDS: Final = re.compile(r"(dbt|fivetran)?(is)?deleted")
 """These two match the letters of the fields that dbt, dlt, Lakeflow, Fivetran and Debezium add."""
+_BOOKKEEPING_FIELDS: Final = re.compile(
+    r"dbt(scdid|updatedat)|dlt(id|loadid|(parent|root)id|listidx)"
+)
+"""The letters of the other fields that dbt and dlt add. They never hold an attribute."""
+_SQLMESH_UPDATE: Final = "updatedat"
+"""The field from which SQLMesh derives the start and end of each version."""
 _NEGATION: Final = re.compile(r"inhibit|disabl|blocked|(?<![a-z])not?(?![a-z])")
 
 
@@ -76,12 +89,14 @@ class Match(NamedTuple):
         unused: the other fields, except those that the user has asked to ignore.
         unclear_flags: the columns that were found only by a keyword such as PUT. There, 1 can be
             a flag for ENABLED, or MQ's constant MQQA_PUT_INHIBITED.
+        zone: the time zone that is stated with its time column.
     """
 
     labels: dict[str, str]
     missing: list[str]
     unused: list[str]
     unclear_flags: list[str]
+    zone: ZoneInfo | None
 
 
 class UnmatchedColumnsError(MissingColumnsError):
@@ -166,12 +181,43 @@ def check_fields(fields: Fields, labels_by_table: Mapping[str, Collection[str]])
             if column in columns_by_table[table]
             for label in labels_by_table.get(table, ())
         }
-        if field and labels and field.strip().lower() not in labels:
+        name, _ = split_zone(column, field)
+        if name and labels and name not in labels:
+            if column == AS_OF and name.rpartition(":")[0] in labels:
+                raise UsageError(
+                    f"unknown time zone in {field!r}: use UTC or a zone name such as Europe/Paris"
+                )
             owner = f"table '{table_name}' has no" if table_name else "no table has the"
             raise UsageError(
                 f"{owner} field {field!r}, which was specified for {column}; "
-                f"{did_you_mean(field.lower(), labels)}"
+                f"{did_you_mean(name, labels)}"
             )
+
+
+def split_zone(target: str, field: str) -> tuple[str, ZoneInfo | None]:
+    """Return a mapped field's name in lower case, and the time zone that follows it, if any."""
+    name, colon, zone = field.strip().rpartition(":")
+    if colon and target.rpartition(".")[2] == AS_OF:
+        # Otherwise the colon is a part of the name.
+        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
+            return name.strip().lower(), ZoneInfo(zone.strip())
+    return field.strip().lower(), None
+
+
+def ignored_columns(table: Table, fields: Fields, ignore: Collection[str]) -> set[str]:
+    """Return the columns that the user has emptied, or has named in `ignore` without a wildcard.
+
+    They may lose their values. A wildcard is meant for the user's own fields, so it does not count.
+    """
+    named = {_letters(name.strip().lower().removeprefix(f"{table.name}.")) for name in ignore}
+    ignored = set()
+    for column in table.names:
+        targets = [column, INHIBITED.get(column, column)]
+        mapped = [_field_of(table, target, fields) for target in targets]
+        names = filter(None, (*targets, *mapped, *_usual_names(table, column)))
+        if "" in mapped or not named.isdisjoint(map(_letters, names)):
+            ignored.add(column)
+    return ignored
 
 
 def match_columns(
@@ -195,16 +241,19 @@ def match_columns(
     found |= {column: by_name.get(name) for column, name in stated.items()}
     matched = _by_polarity(without_empty(found))
 
-    others = other_than(by_name.values(), *matched.values(), *emptied)
-    required = _required(table, matched, has_others=bool(others))
-    missing = other_than(required, *matched, *stated) if labels else []
-    unused = [label for label in others if not _is_ignored(table, label, ignore)]
+    missing = other_than(_required(table, matched), *matched, *stated) if labels else []
+    unused = [
+        label
+        for label in other_than(by_name.values(), *matched.values(), *emptied)
+        if not (_is_ignored(table, label, ignore) or _is_bookkeeping(label, matched))
+    ]
     unclear_flags = [
         column
         for column, label in matched.items()
         if column in INHIBITED and column not in stated and "enabled" not in label.lower()
     ]
-    return Match(matched, missing, unused, unclear_flags)
+    _, zone = split_zone(AS_OF, _field_of(table, AS_OF, fields) or "")
+    return Match(matched, missing, unused, unclear_flags, zone)
 
 
 def labels_by_name(subject: str, labels: Iterable[str]) -> dict[str, str]:
@@ -223,17 +272,24 @@ def _stated_fields(table: Table, names: Collection[str], fields: Fields) -> dict
     """Return the mappings that apply to a table. One that names the table comes first."""
     stated = {}
     for column in readable_columns(table):
-        field = fields.get(f"{table.name}.{column}", fields.get(column))
-        if field is not None and field.strip().lower() in ("", *names):
-            stated[column] = field.strip().lower()
+        field = _field_of(table, column, fields)
+        if field is not None and (name := split_zone(column, field)[0]) in ("", *names):
+            stated[column] = name
     return stated
+
+
+def _field_of(table: Table, column: str, fields: Fields) -> str | None:
+    return fields.get(f"{table.name}.{column}", fields.get(column))
+
+
+def _usual_names(table: Table, column: str) -> tuple[str, ...]:
+    keyword = KEYWORDS.get(table.name, {}).get(column, column)
+    return (column, keyword, *_OTHER_KEYWORDS.get(column, ()))
 
 
 def _find_label(table: Table, column: str, by_name: Mapping[str, str]) -> str | None:
     """Find a column by its name, or else by its MQSC keyword, such as PUT for put_enabled."""
-    keyword = KEYWORDS.get(table.name, {}).get(column, column)
-    names = (column, keyword, *_OTHER_KEYWORDS.get(column, ()))
-    spellings = map(_letters, other_than(names, *_EVERYDAY_WORDS))
+    spellings = map(_letters, other_than(_usual_names(table, column), *_EVERYDAY_WORDS))
     similar = (label for name in spellings for label in by_name.values() if _letters(label) == name)
     return by_name.get(column) or next(similar, None)
 
@@ -260,12 +316,18 @@ def _by_polarity(labels: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _required(table: Table, matched: Collection[str], *, has_others: bool) -> list[str]:
+def _required(table: Table, matched: Collection[str]) -> list[str]:
     filled_in = (c.SNAPSHOT_ID,) if table is VIEWS else (c.SNAPSHOT_ID, c.OBSERVER)
     keys = other_than(table.keys, *filled_in)
-    # If the status were in an ignored column, a channel that is down would count as available.
-    status = [c.STATUS] * (table.name in STATUS_TABLES and has_others)
+    # Without a status, a channel that is down would count as available.
+    status = [c.STATUS] * (table.name in STATUS_TABLES)
     return [*keys, *status, *[AS_OF] * (VALID_TO in matched)]
+
+
+def _is_bookkeeping(label: str, matched: Collection[str]) -> bool:
+    letters = _letters(label)
+    is_of_versions = letters == _SQLMESH_UPDATE and VALID_TO in matched
+    return is_of_versions or bool(_BOOKKEEPING_FIELDS.fullmatch(letters))
 
 
 def _is_ignored(table: Table, label: str, ignore: Iterable[str]) -> bool:

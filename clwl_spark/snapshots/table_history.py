@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import accumulate, chain, groupby, pairwise
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -22,9 +23,10 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import InputError
 from clwl_spark.mq.attributes import Role, columns_with_role
 from clwl_spark.mq.text.lists import among, other_than
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import group_by, without_empty
 from clwl_spark.snapshots.from_frames import UserTable
-from clwl_spark.snapshots.table_columns import AS_OF, VALID_TO
+from clwl_spark.snapshots.table_columns import AS_OF, IS_DELETED, STATED_TIME, VALID_TO
+from clwl_spark.snapshots.table_gaps import StatedColumns, stated_columns
 from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows, convert_values
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
@@ -35,6 +37,8 @@ _Spelling = str | datetime | None
 """A value of a time column. Several can stand for the same time."""
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 _UNCERTAIN: Final = " uncertain "
+_UNCONFIRMED: Final = " unconfirmed "
+_DLT_END: Final = "_dlt_valid_to"
 _FAR: Final = timedelta(days=3653)
 """An end that is this far in the future, such as 9999-12-31, means that the row is current."""
 
@@ -71,14 +75,18 @@ class TableHistory:
 
     Attributes:
         invalid: the faults of the rows that have been read, and of all times.
-        states_deletions: it has an end column, so it has a time only where something changes.
+        has_ends: it has an end column, so it has a time only where something changes.
+        stated: the columns that have values, at each time that has been read.
     """
 
     def __init__(self, table: UserTable, zone: tzinfo | None) -> None:
         self.invalid: list[InvalidRow] = []
-        self.states_deletions = VALID_TO in table.columns
+        self.has_ends = VALID_TO in table.columns
+        self.stated: dict[datetime, StatedColumns] = {}
         self._table = table
-        self._zone = zone
+        # The tools that write an end column use UTC, wherever the queue managers are.
+        is_doubtful = self.has_ends and str(zone) not in ("UTC", "Etc/UTC")
+        self._zone = table.zone or (None if is_doubtful else zone)
         self._first_passes: dict[datetime, datetime] = {}
         """Each time that an ambiguous local time can mean -> the earlier of the two."""
 
@@ -90,7 +98,7 @@ class TableHistory:
         self._first_passes = {
             time: first for time, first in self._first_passes.items() if first in times
         }
-        if not self.states_deletions:
+        if not self.has_ends:
             ends = dict(pairwise([*self._times, _NEVER]))
             self._intervals = [each._replace(end=ends[each.start]) for each in self._intervals]
 
@@ -102,8 +110,9 @@ class TableHistory:
                 times[column] = self._time(column, spelling, times.get(AS_OF))
             except ValueError as error:
                 value = str(spelling or "")
-                place = f"{AS_OF}={group.spellings[0] or ''}; {group.rows:,} such row(s)"
-                fault = InvalidRow(self._table.table.name, column, value, place, str(error))
+                labels = self._table.labels
+                place = f"{labels[AS_OF]}={group.spellings[0] or ''}; {group.rows:,} such row(s)"
+                fault = InvalidRow(self._table.table.name, labels[column], value, place, str(error))
                 self.invalid.append(fault)
                 return None
         return _Interval(group, times[AS_OF], max(times.values()))
@@ -121,12 +130,18 @@ class TableHistory:
         except (ValueError, OverflowError):
             raise ValueError("is not an ISO 8601 time, such as 2026-09-14T06:00:00Z") from None
         if not (time.tzinfo or self._zone):
-            raise ValueError("has no time zone; specify --time-zone (time_zone in Python)")
+            raise ValueError(f"has no time zone; {self._zone_remedy()}")
         if first < second:
             self._first_passes |= {first: first, second: first}
         if start and start > max(first, second):
             raise ValueError("is before the row's start")
         return first
+
+    def _zone_remedy(self) -> str:
+        if not self.has_ends:
+            return "specify --time-zone (time_zone in Python)"
+        field = f"{self._table.labels[AS_OF]}:UTC"
+        return f'state it with the start column, as in --as-of {field} (as_of="{field}" in Python)'
 
     def add_times(self, times: Collection[datetime]) -> None:
         """Also give a capture at each of these times that lies between the table's own.
@@ -150,6 +165,22 @@ class TableHistory:
             if times in periods
         ]
         return sorted(versions, key=lambda version: version.start)
+
+    def unconfirmed_since(self) -> datetime | None:
+        """Return the start of the oldest current row, unless the history records deletions.
+
+        By default, dbt and SQLMesh leave a deleted object's row current, while dlt ends it. So an
+        end column proves nothing until some object's last row has ended.
+        """
+        labels = self._table.labels
+        if not self.has_ends or IS_DELETED in labels or labels[VALID_TO].lower() == _DLT_END:
+            return None
+        names = other_than(self._table.table.keys[1:], c.CLUSTER)
+        objects = group_by(self.versions(), lambda version: tuple(map(version.row.get, names)))
+        lasts = [max(versions, key=attrgetter("end")) for versions in objects.values()]
+        if any(version.end != _NEVER for version in lasts):
+            return None
+        return min((version.start for version in lasts), default=None)
 
     def fingerprints(self) -> dict[datetime, str]:
         """Return a hash of each time's rows as the user wrote them, whatever their order.
@@ -198,7 +229,7 @@ class TableHistory:
         if len(set(digests)) == 1 and not is_hidden:
             return ""
         # Exports that differ could be in either order, which only the next one settles.
-        is_settled = self.states_deletions or len(set(digests[-len(hour) :])) == 1
+        is_settled = self.has_ends or len(set(digests[-len(hour) :])) == 1
         until = hour[-1] if is_settled else [*times, ""][position + len(hour)]
         return f"{_UNCERTAIN}{hour[0]}/{until}"
 
@@ -213,7 +244,11 @@ class TableHistory:
         cells = names.take(np.repeat(np.arange(len(times)), list(map(len, chosen))))
         texts = texts.take(pa.array(list(chain(*chosen)), pa.int64()))
         texts = texts.append_column(AS_OF, cells)
-        rows, invalid = clean_rows(self._table.table, texts, self._table.unclear_flags)
+        table = self._table
+        rows, invalid = clean_rows(table.table, texts, table.labels, table.unclear_flags)
+        offsets = accumulate(map(len, chosen), initial=0)
+        for time, offset, own in zip(times, offsets, chosen, strict=False):
+            self.stated[time] = stated_columns(table.table, texts.slice(offset, len(own)))
 
         counts = Counter(rows[AS_OF].to_pylist())
         lengths = [counts[name] for name in names.to_pylist()]
@@ -233,7 +268,7 @@ class TableHistory:
         if time == self._first_passes[time]:
             return [rows[0] for rows in by_key.values()]
         # An object that is in only one of two exports has come or gone between them.
-        exports = 1 if self.states_deletions else max(map(len, by_key.values()), default=1)
+        exports = 1 if self.has_ends else max(map(len, by_key.values()), default=1)
         return [rows[-1] for rows in by_key.values() if len(rows) >= exports]
 
     def _rows_at(self, times: Sequence[datetime]) -> tuple[pa.Table, dict[datetime, list[int]]]:
@@ -261,7 +296,7 @@ class TableHistory:
                 )
             for time in spans[group]:
                 positions[time] += rows
-        return texts.drop_columns(columns), positions
+        return texts.rename_columns({AS_OF: STATED_TIME}), positions
 
     def _texts_at(self, spellings: Collection[_Spelling]) -> pa.Table:
         texts = self._table.texts
@@ -290,6 +325,16 @@ def uncertain_period(fingerprint: str) -> tuple[datetime, datetime | None] | Non
     if not since:
         return None
     return datetime.fromisoformat(since), datetime.fromisoformat(until) if until else None
+
+
+def with_unconfirmed_since(fingerprint: str, since: datetime | None) -> str:
+    """Record in a fingerprint from when its table's rows may be of deleted objects."""
+    return f"{since}{_UNCONFIRMED}{fingerprint}" if since else fingerprint
+
+
+def read_unconfirmed_since(fingerprint: str) -> datetime | None:
+    since, is_marked, _ = fingerprint.partition(_UNCONFIRMED)
+    return datetime.fromisoformat(since) if is_marked else None
 
 
 def _time_columns(table: UserTable) -> list[str]:

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from functools import partial, reduce
 from itertools import groupby
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -26,9 +27,18 @@ from clwl_spark.snapshots.table_columns import (
     ENDED,
     INHIBITED,
     IS_DELETED,
+    STATED_TIME,
     VALID_TO,
 )
-from clwl_spark.tables import CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUES, VIEWS, Column, Table
+from clwl_spark.tables import (
+    CHANNEL_STATUS,
+    CLUSTER_CHANNELS,
+    QUEUES,
+    STATUS_TABLES,
+    VIEWS,
+    Column,
+    Table,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
 
@@ -43,6 +53,23 @@ _TRUE: Final = ("TRUE", "T", "YES", "Y", "1", "1.0", "ON")
 _FALSE: Final = ("FALSE", "F", "NO", "N", "0", "0.0", "OFF")
 _OPPOSITES: Final = dict.fromkeys(_TRUE, "DISABLED") | dict.fromkeys(_FALSE, "ENABLED")
 """A flag that says whether something is inhibited -> the MQSC value."""
+_PCF_NUMBERS: Final[Mapping[str, Mapping[int, str]]] = {
+    "usedlq": {0: "ASPARENT", 1: "NO", 2: "YES"},  # MQUSEDLQ_*
+    "psmode": {0: "DISABLED", 1: "COMPAT", 2: "ENABLED"},  # MQPSM_*
+    "mcast": {0: "ASPARENT", 1: "ENABLED", 2: "DISABLED", 3: "ONLY"},  # MQMC_*
+    "reqonly": {0: "NO", 1: "YES", 2: "NO"},  # MQRU_*, which has no 0
+    "qscope": {1: "QMGR", 2: "CELL"},  # MQSCO_*
+    "clstate": {0: "ACTIVE", 1: "PENDING", 2: "INVALID", 3: "ERROR"},  # MQCLST_*
+    "qsgdisp": {0: "QMGR", 1: "COPY", 2: "SHARED", 3: "GROUP", 4: "PRIVATE"},  # MQQSGD_*
+    "wschema": {0: "TOPIC", 1: "CHAR", 2: "TOPIC"},  # MQWS_*
+    "pub_inhibited": {0: "ASPARENT", 1: "DISABLED", 2: "ENABLED"},  # MQTA_PUB_*
+    "sub_inhibited": {0: "ASPARENT", 1: "DISABLED", 2: "ENABLED"},  # MQTA_SUB_*
+}
+"""A column -> the values of MQ's constants, from cmqc.h and cmqcfc.h.
+
+For SUSPEND, TRIGGER, INDOUBT, CHAD, IGQ and PSCLUS, they mean the same as a flag. Any other number
+is rejected, because sources number a status or a queue's type in several ways.
+"""
 _SYNONYMS: Final[Mapping[str, tuple[str, ...]]] = {
     **dict.fromkeys((*_TRUE, "TRIGGER", "INDOUBT", "PUBLISHONREQUEST"), _YES),
     **dict.fromkeys((*_FALSE, "NOTRIGGER", "NOTINDOUBT", "PUBLISHALL"), _NO),
@@ -82,21 +109,33 @@ _SIGNS_OF_TYPE: Final = {
 _NUMBER: Final = re.compile(r"[+-]?\d{1,30}(\.\d*)?(E[+-]?\d\d?)?", re.ASCII | re.IGNORECASE)
 _THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.000")
 _INT_RANGE: Final = range(-(2**31), 2**31)
+_DIGITS: Final = re.compile(r"(-?\d{1,9})(\.0)?", re.ASCII)
 _REPEATED: Final = "is part of a key that occurs more than once, with different values"
+_REPEATED_AT_ONCE: Final = "is part of a key that occurs more than once at one time"
+_OVERLAPPING: Final = "has versions that overlap; end each where the next one starts"
+_TIMES: Final = (AS_OF, STATED_TIME, VALID_TO)
+_SHOWN_VERSIONS: Final = 3
 _SHOWN_FOR_A_COLUMN: Final = 25
 
 _Parser = Callable[[str | None], object]
 """Reads a cell's unpadded text, or raises `ValueError`."""
+Labels = Mapping[str, str]
+"""clwl's name of a column -> the user's."""
+_OWN_NAMES: Final[Labels] = MappingProxyType({})
 
 
 class InvalidRow(NamedTuple):
-    """One fault of a row. `row` has its key, as text."""
+    """One fault of a row. `row` has its key, as text. Columns have the user's names."""
 
     table: str
     column: str
     value: str | None
     row: str
     reason: str
+
+    def __str__(self) -> str:
+        subject = repr(self.value) if (self.value or "").strip(PADDING) else "The cell"
+        return f"{subject} {self.reason} ({self.row})."
 
 
 class InvalidRowsError(TopologyError):
@@ -108,7 +147,8 @@ class InvalidRowsError(TopologyError):
 
     def __init__(self, rows: Sequence[InvalidRow]) -> None:
         super().__init__(*rows[0])
-        self.rows = rows
+        # A version is read at each time at which it holds.
+        self.rows = list(dict.fromkeys(rows))
 
     def __str__(self) -> str:
         # The command line joins these lines, so they also read as sentences.
@@ -117,10 +157,10 @@ class InvalidRowsError(TopologyError):
             rows = list(group)
             lines.append(f"In table '{table}', column '{column}':")
             shown = rows[:_SHOWN_FOR_A_COLUMN]
-            lines += [f"  {row.value!r} {row.reason} ({row.row})." for row in shown]
+            lines += [f"  {row}" for row in shown]
             if len(rows) > len(shown):
                 lines.append(f"  It has {len(rows) - len(shown):,} more.")
-        if any(row.reason == _REPEATED and f"{AS_OF}=" not in row.row for row in self.rows):
+        if any(row.reason == _REPEATED for row in self.rows):
             lines.append(
                 "If a table is a history, select the rows of one time. `daily` and `ingest` read "
                 "all of them if you name the time column with --as-of."
@@ -135,21 +175,24 @@ class CleanRows(NamedTuple):
     invalid: list[InvalidRow]
 
 
-def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = ()) -> CleanRows:
+def clean_rows(
+    table: Table, texts: pa.Table, labels: Labels, unclear_flags: Collection[str] = ()
+) -> CleanRows:
     """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
+    invalid_rows = partial(_invalid_rows, table, labels)
     invalid_flags = []
     if IS_DELETED in texts.column_names:
         # A row that only marks a deletion is dropped.
         parse = _parser(table, Column(IS_DELETED, "boolean", ""), are_names_checked=False)
         is_deleted, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
-        invalid_flags = list(_invalid_rows(table, texts, IS_DELETED, reasons))
+        invalid_flags = list(invalid_rows(texts, IS_DELETED, reasons))
         texts = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
-    texts = without_blank_rows(texts)
-    rows, invalid = convert_values(table, texts, are_names_checked=True)
+    texts = without_blank_rows(texts, _TIMES)
+    rows, invalid = convert_values(table, texts, labels, are_names_checked=True)
     invalid += invalid_flags
     if ENDED in texts.column_names:
         _, reasons = _convert_cells(texts[ENDED], _require_open_end, pa.string())
-        invalid += _invalid_rows(table, texts, VALID_TO, reasons, field=ENDED)
+        invalid += invalid_rows(texts, ENDED, reasons)
     if table is QUEUES:
         types = rows[c.QTYPE]
         for queue_type, columns in _SIGNS_OF_TYPE.items():
@@ -157,17 +200,17 @@ def clean_rows(table: Table, texts: pa.Table, unclear_flags: Collection[str] = (
             types = pc.coalesce(types, pc.if_else(is_shown, queue_type, None))
         rows = rows.set_column(rows.column_names.index(c.QTYPE), c.QTYPE, types)
     for column, is_invalid, reason in _row_faults(table, texts, rows):
-        reasons = pc.if_else(is_invalid, reason, None)
-        invalid += _invalid_rows(table, texts, column, reasons)
+        invalid += invalid_rows(texts, column, pc.if_else(is_invalid, reason, None))
     for column in unclear_flags:
         is_number = pc.match_substring_regex(texts[column], r"^\s*[01](\.0)?\s*$")
         reason = (
             "can be a flag or MQ's constant, which mean the opposite; map the field to "
             f"{column} if 1 is ENABLED, or else to {INHIBITED[column]}"
         )
-        invalid += _invalid_rows(table, texts, column, pc.if_else(is_number, reason, None))
-    rows = _distinct(rows)
-    return CleanRows(rows, [*invalid, *repeated_keys(table, rows)])
+        invalid += invalid_rows(texts, column, pc.if_else(is_number, reason, None))
+    positions = _distinct_positions(rows)
+    rows = rows.take(positions)
+    return CleanRows(rows, [*invalid, *repeated_keys(table, rows, texts.take(positions), labels)])
 
 
 def _require_open_end(text: str | None) -> None:
@@ -182,7 +225,9 @@ def _require_open_end(text: str | None) -> None:
         )
 
 
-def convert_values(table: Table, texts: pa.Table, *, are_names_checked: bool) -> CleanRows:
+def convert_values(
+    table: Table, texts: pa.Table, labels: Labels = _OWN_NAMES, *, are_names_checked: bool
+) -> CleanRows:
     """Convert each cell by itself. An invalid one becomes null."""
     columns = {}
     invalid: list[InvalidRow] = []
@@ -192,9 +237,11 @@ def convert_values(table: Table, texts: pa.Table, *, are_names_checked: bool) ->
         if INHIBITED.get(name) in texts.column_names:
             name = INHIBITED[name]
             parse = partial(_parse_inhibited, parse)
+        if name in _PCF_NUMBERS:
+            parse = partial(_parse_constant, _PCF_NUMBERS[name], column, table, parse)
         stored_type = table.arrow([column.name]).field(0).type
         columns[column.name], reasons = _convert_cells(_cells(texts, name), parse, stored_type)
-        invalid += _invalid_rows(table, texts, name, reasons)
+        invalid += _invalid_rows(table, labels, texts, name, reasons)
     if AS_OF in texts.column_names:
         columns[AS_OF] = texts[AS_OF]
     return CleanRows(pa.table(columns), invalid)
@@ -214,10 +261,10 @@ def complete_snapshot(tables: Mapping[str, pa.Table]) -> dict[str, pa.Table]:
     return {**tables, CHANNEL_STATUS.name: pa.Table.from_pylist([*by_key.values()], status.schema)}
 
 
-def without_blank_rows(texts: pa.Table, ignored: str | None = AS_OF) -> pa.Table:
+def without_blank_rows(texts: pa.Table, ignored: Collection[str] = ()) -> pa.Table:
     """Drop the rows without any value. In a history, such a row says that the table was empty."""
     has_value = pc.scalar(False)
-    for name in other_than(texts.column_names, ignored):
+    for name in other_than(texts.column_names, *ignored):
         has_value |= pc.utf8_trim(pc.field(name), characters=PADDING) != ""
     return texts.filter(has_value)
 
@@ -233,20 +280,39 @@ def _has_value(cells: pa.ChunkedArray) -> pa.ChunkedArray:
     return pc.not_equal(unpadded, "").fill_null(False)
 
 
+def is_null_text(cells: pa.ChunkedArray) -> pa.ChunkedArray:
+    """Return which cells are null, or have a word for it. A blank is not one."""
+    words = pc.utf8_upper(pc.utf8_trim(cells, characters=PADDING))
+    return pc.or_(cells.is_null(), pc.is_in(words, pa.array(NULL_WORDS)))
+
+
+def _is_empty(cells: pa.ChunkedArray) -> pa.ChunkedArray:
+    return pc.or_(is_null_text(cells), pc.invert(_has_value(cells)))
+
+
 def _invalid_rows(
-    table: Table, texts: pa.Table, column: str, reasons: pa.ChunkedArray, field: str = ""
+    table: Table, labels: Labels, texts: pa.Table, column: str, reasons: pa.ChunkedArray
 ) -> Iterator[InvalidRow]:
-    """Yield a fault for each row that has a reason. `field` has its value, if not `column`."""
-    keys = texts.select(_keys_in(table, texts))
-    cells = _cells(texts, field or column)
-    for position in np.flatnonzero(reasons.is_valid()).tolist():
-        key = _key_text(keys.slice(position, 1).to_pylist()[0])
-        value = cells[position].as_py()
-        yield InvalidRow(table.name, column, value, key, reasons[position].as_py())
+    """Yield a fault for each row that has a reason."""
+    positions = np.flatnonzero(reasons.is_valid())
+    faulty = zip(texts.take(positions).to_pylist(), reasons.drop_null().to_pylist(), strict=True)
+    for cells, reason in faulty:
+        # A row without a valid key can be found only by its other cells.
+        others = [name for name in cells if cells[name]] if column in table.keys else []
+        row = _row_text(table, labels, cells, others)
+        yield InvalidRow(table.name, labels.get(column, column), cells.get(column), row, reason)
 
 
-def _keys_in(table: Table, rows: pa.Table) -> list[str]:
-    return among((*table.keys[1:], AS_OF), rows.column_names)
+def _row_text(
+    table: Table, labels: Labels, cells: Mapping[str, object], others: Collection[str]
+) -> str:
+    """Describe a row as the user wrote it: by its key, some other cells, and its times."""
+    shown = [*table.keys[1:], *other_than(others, *table.keys, *_TIMES), STATED_TIME, VALID_TO]
+    labels = {**labels, STATED_TIME: labels.get(AS_OF, AS_OF)}
+    return ", ".join(
+        f"{labels.get(name, name)}={str(cells[name] or '').strip(PADDING)}"
+        for name in among(shown, cells)
+    )
 
 
 def _row_faults(
@@ -259,12 +325,18 @@ def _row_faults(
         "is a namelist; supply a row for each of its clusters, with that name in `cluster`",
     )
     if table is QUEUES:
-        words = pc.utf8_trim(_cells(texts, c.QTYPE).fill_null(""), characters=PADDING)
-        is_null_word = pc.is_in(pc.utf8_upper(words), pa.array(["", *NULL_WORDS]))
         yield (
             c.QTYPE,
-            pc.and_(rows[c.QTYPE].is_null(), is_null_word),  # An unknown word is reported already.
+            # An unknown word is reported already.
+            pc.and_(rows[c.QTYPE].is_null(), _is_empty(_cells(texts, c.QTYPE))),
             "is missing, and the row does not show it; supply QLOCAL, QALIAS, QREMOTE or QMODEL",
+        )
+    if table.name in STATUS_TABLES:
+        # As MQ's default, a channel that is down would count as available.
+        yield (
+            c.STATUS,
+            _is_empty(_cells(texts, c.STATUS)),
+            "has no status; write INACTIVE for a channel that is idle",
         )
     if channel_type := CHANNEL_TYPES.get(table.name):
         column = Column(c.CHLTYPE, "string", "", check=f"chltype = '{channel_type}'")
@@ -273,12 +345,12 @@ def _row_faults(
         yield c.CHLTYPE, reasons.is_valid(), f"is not {channel_type}, as this table's channels are"
 
 
-def _distinct(rows: pa.Table) -> pa.Table:
-    """Keep the first of the rows that are equal, wherever each of them came from."""
+def _distinct_positions(rows: pa.Table) -> pa.ChunkedArray:
+    """Find the first of the rows that are equal, wherever each of them came from."""
     content = other_than(rows.column_names, c.SOURCE)
     numbered = rows.append_column("position", pa.array(np.arange(rows.num_rows)))
     firsts = numbered.group_by(content, use_threads=False).aggregate([("position", "min")])
-    return rows.take(firsts["position_min"].sort())
+    return firsts["position_min"].sort()
 
 
 def _convert_cells(
@@ -336,6 +408,20 @@ def _parse_inhibited(parse: _Parser, text: str | None) -> object:
     return parse(_OPPOSITES.get((text or "").upper(), text))
 
 
+def _parse_constant(
+    constants: Mapping[int, str], column: Column, table: Table, parse: _Parser, text: str | None
+) -> object:
+    number = _DIGITS.fullmatch(text or "")
+    if not number:
+        return parse(text)
+    words = ATTRIBUTES[table.name][column.name].words
+    allowed = {value: word for value, word in constants.items() if word in words}
+    if int(number[1]) not in allowed:
+        meanings = ", ".join(f"{value} = {word}" for value, word in allowed.items())
+        raise ValueError(f"is not one of MQ's constants ({meanings}); write the MQSC value")
+    return words[allowed[int(number[1])]]
+
+
 def _parse_key(table: Table, column: str, text: str | None) -> str:
     if text:
         return text
@@ -370,7 +456,7 @@ def _parse_word(column: Column, words: Words, text: str | None) -> object:
         return None if is_checked or text else text
 
     spelling = re.sub(r"[ _-]", "", _CONSTANT_PREFIX.sub("", text.upper()))
-    for word in (text.upper(), spelling, *_SYNONYMS.get(spelling, ())):
+    for word in (text.upper().removesuffix(".0"), spelling, *_SYNONYMS.get(spelling, ())):
         if word in words:
             return words[word]
     if is_checked:
@@ -378,15 +464,25 @@ def _parse_word(column: Column, words: Words, text: str | None) -> object:
     return text  # A later MQ may have values that clwl only reports.
 
 
-def repeated_keys(table: Table, rows: pa.Table) -> Iterator[InvalidRow]:
-    """Yield each key that several rows have. An invalid key is null, and is reported already."""
-    keys = rows.select(_keys_in(table, rows))
-    counts = keys.drop_null().group_by(keys.column_names, use_threads=False)
-    repeated = counts.aggregate([([], "count_all")]).filter(pc.field("count_all") > 1)
-    last = table.keys[-1]
-    for row in repeated.select(keys.column_names).to_pylist():
-        yield InvalidRow(table.name, last, row[last], _key_text(row), _REPEATED)
+def repeated_keys(
+    table: Table, rows: pa.Table, texts: pa.Table | None = None, labels: Labels = _OWN_NAMES
+) -> Iterator[InvalidRow]:
+    """Yield each key that several rows have. An invalid key is null, and is reported already.
 
-
-def _key_text(key: Mapping[str, str | None]) -> str:
-    return ", ".join(f"{name}={(value or '').strip(PADDING)}" for name, value in key.items())
+    `texts` has the same rows as the user wrote them.
+    """
+    texts = rows if texts is None else texts
+    keys = rows.select(among((*table.keys[1:], AS_OF), rows.column_names))
+    numbered = keys.append_column("row", pa.array(np.arange(rows.num_rows))).drop_null()
+    groups = numbered.group_by(keys.column_names, use_threads=False).aggregate([("row", "list")])
+    repeated = groups["row_list"].filter(pc.greater(pc.list_value_length(groups["row_list"]), 1))
+    reason = _REPEATED_AT_ONCE if AS_OF in rows.column_names else _REPEATED
+    reason = _OVERLAPPING if VALID_TO in texts.column_names else reason
+    name = other_than(table.keys, *_BLANK_KEYS, c.CHLTYPE)[-1]
+    for positions in repeated.to_pylist():
+        versions = texts.take(positions[:_SHOWN_VERSIONS]).to_pylist()
+        first = versions[0]
+        differing = [cell for cell in first if any(row[cell] != first[cell] for row in versions)]
+        both = "; and ".join(_row_text(table, labels, row, differing) for row in versions)
+        value = rows[name][positions[0]].as_py()
+        yield InvalidRow(table.name, labels.get(name, name), value, both, reason)

@@ -230,6 +230,12 @@ CAPTURE_LOG: Final = Table(
             "The job had --accept for it although its dump was complete, so that dump holds",
             optional=True,
         ),
+        Column(
+            "lost_columns",
+            "string",
+            "Each TABLE.COLUMN that has turned null in all its rows, and has the last known values",
+            optional=True,
+        ),
     ),
 )
 TIME_ZONE: Final = "time_zone"

@@ -31,6 +31,7 @@ STATUS = """Starting MQSC for queue manager QM1.
 AMQ8417I: Display Channel Status details.
    CHANNEL(TO.QM2) CHLTYPE(CLUSSDR) RQMNAME(QM2) STATUS(RETRYING)
 """
+CHANNEL = "qmgr,channel,chltype,remote_qmgr"
 
 
 def read(folder, files, fields=None):
@@ -96,6 +97,10 @@ def test_every_layout_gives_the_same_rows(tmp_path, files):
         ({"queues.csv": QUEUES.replace("5", "5.5")}, "clwlrank"),
         ({"queues.csv": "qmgr;queue;cluster;maxdepth\nQM1;A;;5.000\n"}, "5000"),
         ({"channel_status.csv": "qmgr,channel,chltype,remote_qmgr,health\n"}, "health"),
+        ({"channel_status.csv": f"{CHANNEL}\nQM1,TO.QM2,CLUSSDR,QM2\n"}, "no column 'status'"),
+        ({"channel_status.csv": f"{CHANNEL},status\nQM1,TO.QM2,CLUSSDR,QM2,\n"}, "no status"),
+        ({"channel_status.csv": f"{CHANNEL},status\nQM1,TO.QM2,CLUSSDR,QM2,n/a\n"}, "no status"),
+        ({"cluster_channels.csv": "qmgr,channel,cluster,usedlq\nQM1,A,C,0\n"}, "1 = NO"),
         ({"queues.csv": f"{QUEUES}QM3,CUT"}, "line 4"),
         ({"queues.csv": QUEUES.replace("NA", '"NA')}, "line 3"),
         ({"queues.csv": QUEUES.replace("NA", "MY QUEUE")}, "MY QUEUE"),
@@ -253,6 +258,51 @@ def test_all_invalid_rows_are_reported_at_once(spark):
         cw.topology(tables)
     faults = {(row.column, row.value) for row in raised.value.rows}
     assert faults == {("qmgr", "QM1"), ("clwlrank", "10"), ("clwlrank", "high"), ("queue", " ")}
+
+
+def test_an_error_has_the_users_names_and_finds_a_row_without_a_key():
+    rows = {"Host": "QM1", "Name": ["A", None], "cluster": "C", "TYPE": "QLOCAL", "Rank": [11, 7]}
+    fields = {"qmgr": "host", "queue": "name", "clwlrank": "rank"}
+    with pytest.raises(InvalidRowsError) as raised:
+        cleaned({"queues": pd.DataFrame(rows)}, fields)
+    assert {row.column: row.row for row in raised.value.rows} == {
+        "Name": "Host=QM1, Name=, cluster=C, TYPE=QLOCAL, Rank=7",
+        "Rank": "Host=QM1, Name=A, cluster=C",
+    }
+    assert "None" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("table", "column", "words"),
+    [
+        ("cluster_channels", "usedlq", {1: "NO", 2: "YES"}),
+        ("cluster_channels", "suspended", {0: "NO", 1: "YES"}),
+        ("topics", "usedlq", {0: "ASPARENT", 1: "NO", 2.0: "YES"}),
+        ("topics", "mcast", {0: "ASPARENT", 1: "ENABLED", 2: "DISABLED", 3: "ONLY"}),
+        ("topics", "clstate", {0: "ACTIVE", 1: "PENDING", 2: "INVALID", 3: "ERROR"}),
+        ("topics", "pub_inhibited", {0: "ASPARENT", 1: "DISABLED", 2: "ENABLED"}),
+        ("topics", "sub_inhibited", {0: "ASPARENT", 1: "DISABLED", 2: "ENABLED"}),
+        ("queue_managers", "psmode", {0: "DISABLED", 1: "COMPAT", 2: "ENABLED"}),
+        ("queue_managers", "psclus", {0: "DISABLED", 1: "ENABLED"}),
+        ("queues", "qscope", {1: "QMGR", 2: "CELL"}),
+        ("queues", "qsgdisp", {0: "QMGR", 1: "COPY", 2: "SHARED", 3: "GROUP"}),
+        ("subscriptions", "reqonly", {1: "YES", 2: "NO"}),
+        ("subscriptions", "wschema", {1: "CHAR", 2: "TOPIC"}),
+        ("subscriptions", "sublevel", {1.0: "1", 5.0: "5"}),
+    ],
+)
+def test_a_pcf_number_means_what_mqs_constant_does(table, column, words):
+    names = {"channel": "A", "topic": "A", "sub_name": "A", **QUEUE}
+
+    def stored(value):
+        tables = {table: pd.DataFrame([names | {column: value}])}
+        (opened,) = name_columns(tables, {column: column}, ["*"])
+        rows, invalid = read_whole(opened)
+        assert invalid == []
+        return rows.to_pylist()
+
+    for number, word in words.items():
+        assert stored(number) == stored(word), number
 
 
 def test_a_table_next_to_mqsc_is_not_the_configuration(tmp_path):

@@ -7,8 +7,10 @@ import pandas as pd
 import pytest
 
 import clwl_spark as cw
+from clwl_spark.errors import UsageError
 from clwl_spark.snapshots.from_frames import name_columns, snapshot_rows
 from clwl_spark.snapshots.table_history import TableHistory, uncertain_period
+from clwl_spark.snapshots.table_values import InvalidRowsError
 
 PARIS = ZoneInfo("Europe/Paris")
 COLUMNS = ["queue", "put", "dbt_valid_from", "dbt_valid_to"]
@@ -23,8 +25,8 @@ def queues(*rows):
     return frame.assign(qmgr="QM1", cluster="", qtype="QLOCAL")
 
 
-def history(rows, zone=PARIS):
-    (table,) = name_columns({"queues": rows}, {"as_of": "dbt_valid_from"}, ["dbt_*"])
+def history(rows, zone=None, as_of="dbt_valid_from:Europe/Paris"):
+    (table,) = name_columns({"queues": rows}, {"as_of": as_of}, ())
     return TableHistory(table, zone)
 
 
@@ -60,16 +62,70 @@ def test_the_end_of_a_row_does_not_change_the_earlier_times():
 @pytest.mark.parametrize(
     ("rows", "column"),
     [
-        ([("A", "ENABLED", "2026-10-25 06:00")], "as_of"),
-        ([("A", "ENABLED", at(5), "2026-10-25 09:00")], "valid_to"),
-        ([("A", "ENABLED", at(5), at(4))], "valid_to"),
-        ([("A", "ENABLED", at(5), at(8)), ("A", "DISABLED", at(7), None)], "cluster"),
+        ([("A", "ENABLED", "2026-10-25 06:00")], "dbt_valid_from"),
+        ([("A", "ENABLED", at(5), "2026-10-25 09:00")], "dbt_valid_to"),
+        ([("A", "ENABLED", at(5), at(4))], "dbt_valid_to"),
+        ([("A", "ENABLED", at(5), at(8)), ("A", "DISABLED", at(7), None)], "queue"),
     ],
 )
 def test_a_time_without_a_zone_or_an_impossible_interval_is_invalid(rows, column):
-    invalid = history(queues(*rows), zone=None)
+    invalid = history(queues(*rows), as_of="dbt_valid_from")
     invalid.read(invalid.fingerprints().keys())
     assert [row.column for row in invalid.invalid] == [column]
+
+
+@pytest.mark.core
+def test_a_history_with_an_end_column_has_its_own_zone_and_exports_have_the_calls():
+    versions = queues(("A", "ENABLED", "2026-10-25 06:00", None))
+    unstated = history(versions, PARIS, "dbt_valid_from")
+    assert unstated.fingerprints() == {}
+    assert "dbt_valid_from:UTC" in unstated.invalid[0].reason
+    assert list(states(history(versions, PARIS, "dbt_valid_from:UTC"))) == [6]
+    assert list(states(history(versions, ZoneInfo("UTC"), "dbt_valid_from"))) == [6]
+
+    exports = versions.drop(columns="dbt_valid_to")
+    assert list(states(history(exports, PARIS, "dbt_valid_from"))) == [5]
+    assert list(states(history(exports, PARIS, "dbt_valid_from:UTC"))) == [6]
+    with pytest.raises(UsageError, match="time zone"):
+        history(versions, PARIS, "dbt_valid_from:Paris")
+
+
+@pytest.mark.parametrize(
+    ("prefix", "others"),
+    [
+        ("DBT_", ["DBT_SCD_ID", "DBT_UPDATED_AT"]),
+        ("", ["updated_at"]),
+        ("_dlt_", ["_dlt_id", "_dlt_load_id"]),
+    ],
+)
+def test_the_bookkeeping_columns_of_dbt_sqlmesh_and_dlt_need_no_option(prefix, others):
+    rows = queues(("A", "ENABLED", at(5), at(7))).assign(**dict.fromkeys(others, "x"))
+    rows = rows.rename(columns=lambda name: name.replace("dbt_", prefix))
+    assert states(history(rows, as_of=f"{prefix}valid_from")) == {5: {"A": True}, 7: {}}
+
+
+def test_versions_that_overlap_are_named_once_as_the_user_wrote_them():
+    overlapping = history(
+        queues(
+            ("A", "ENABLED", "2026-10-25 06:00", "2026-10-25 08:00:05"),
+            ("A", "DISABLED", "2026-10-25 08:00", None),
+            ("B", "ENABLED", "2026-10-25 08:00:02", None),
+        )
+    )
+    overlapping.read(overlapping.fingerprints().keys())
+    (fault,) = InvalidRowsError(overlapping.invalid).rows
+    assert "put=ENABLED, dbt_valid_from=2026-10-25 06:00, dbt_valid_to=2026-10-25 08" in fault.row
+    assert "put=DISABLED, dbt_valid_from=2026-10-25 08:00, dbt_valid_to=" in fault.row
+
+
+def test_only_an_object_that_has_ended_shows_that_deletions_are_recorded():
+    rows = [("A", "ENABLED", at(3), at(7)), ("A", "DISABLED", at(7), None)]
+    rows.append(("B", "ENABLED", at(5), None))
+    assert history(queues(*rows)).unconfirmed_since() == at(5)
+    assert history(queues(*rows, ("C", "ENABLED", at(3), at(4)))).unconfirmed_since() is None
+    assert history(queues(*rows).assign(dbt_is_deleted="False")).unconfirmed_since() is None
+    of_dlt = queues(*rows).rename(columns=lambda name: name.replace("dbt_", "_dlt_"))
+    assert history(of_dlt, as_of="_dlt_valid_from").unconfirmed_since() is None
 
 
 @pytest.mark.core
@@ -159,7 +215,7 @@ def test_a_number_in_a_field_called_put_needs_a_mapping(column, is_enabled):
     (table,) = name_columns({"queues": queues(("A", 1, at(5)))}, fields, ())
     numbers = TableHistory(table, PARIS)
     rows = numbers.read([at(5)])[at(5)]
-    assert [row.column for row in numbers.invalid] == ([] if column else ["put_enabled"])
+    assert [row.column for row in numbers.invalid] == ([] if column else ["put"])
     assert column is None or rows["put_enabled"].to_pylist() == [is_enabled]
 
 

@@ -45,7 +45,8 @@ ignore_columns = partial(
     flag,
     "--ignore-columns [TABLE.]FIELD",
     "A field of your topology tables that has no effect on routing, such as queues.owner or "
-    "'etl_*'. Any other field that clwl does not use is an error. May be repeated.",
+    "'etl_*'. Any other field that clwl does not use is an error. Also name a column that has "
+    "turned null on purpose, so that it gets MQ's default. May be repeated.",
     default=(),
 )
 snapshot_name = partial(

@@ -114,10 +114,11 @@ class IngestOptions(Options):
     topology_map: Mapping[str, str] = flags.topology_map()
     ignore_columns: Sequence[str] = flags.ignore_columns()
     as_of: str | None = flag(
-        "--as-of COLUMN",
+        "--as-of COLUMN[:ZONE]",
         "Time column of topology tables that are histories. The rows of each time are that "
         "table's whole content until its next time. If the column is valid_from, each row holds "
-        "until its valid_to instead.",
+        "until its valid_to instead. Such a history needs its own zone if its times have none, as "
+        "in valid_from:UTC.",
         not_blank=True,
     )
 

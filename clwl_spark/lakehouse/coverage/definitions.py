@@ -36,7 +36,7 @@ from clwl_spark.lakehouse.ingest.archive_index import read_skipped_captures
 from clwl_spark.lakehouse.ingest.table_states import DEFINITION_TABLES, Absence
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.lakehouse.stored_snapshots.capture_log import GAPS, CaptureState, QmgrCapture
+from clwl_spark.lakehouse.stored_snapshots.capture_log import GAPS, QmgrCapture
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
@@ -105,30 +105,8 @@ def _gaps(log: pa.Table, captures: Sequence[Capture]) -> Iterator[SourcePeriod]:
     for row in log.filter(_IS_GAP).to_pylist():
         capture = captures[row.pop("position")]
         gap = QmgrCapture.of(row)
-        hole = Hole(HoleKind.CAPTURE_GAP, gap.describe(capture.since), _remedy(gap))
+        hole = Hole(HoleKind.CAPTURE_GAP, gap.describe(capture.since), gap.remedy())
         yield _period(gap.qmgr, capture.since, capture.until, hole)
-
-
-def _remedy(gap: QmgrCapture) -> str:
-    qmgr = gap.qmgr
-    # `clwl collect` got no reply from it, so there is no file to supply.
-    if gap.state == CaptureState.UNANSWERED:
-        return f"Run `clwl collect` again. If {qmgr} is retired, remove it from the inventory"
-    if gap.state == CaptureState.REJECTED:
-        return (
-            "Correct the statement, which the table ingest_rejects shows, and run the job again. "
-            f"If it does not matter, add `--accept {qmgr}`"
-        )
-    supply = "Supply the dump"
-    accept = "If its short or old dump is right"
-    if gap.is_from_tables:
-        supply = f"Add the rows of {qmgr} to that export,"
-        accept = "If only the absent objects were deleted"
-    return (
-        f"{supply} and run the job again. If {qmgr} no longer exists, run the job once with "
-        f"`--retire {qmgr}`. If it is captured less often, add `--set rarely_dumped={qmgr}`. "
-        f"{accept}, add `--accept {qmgr}`"
-    )
 
 
 def _quarantined_captures(lake: Lake) -> Iterator[SourcePeriod]:

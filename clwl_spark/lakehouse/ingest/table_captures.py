@@ -24,6 +24,7 @@ import pyarrow.compute as pc
 import xxhash
 
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
+from clwl_spark.lakehouse.ingest.lost_columns import kept_columns, with_gaps
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.ingest.table_states import (
@@ -46,6 +47,7 @@ from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table
+from clwl_spark.snapshots.table_history import read_unconfirmed_since
 from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import CAPTURE_LOG, CAPTURE_TIMES, SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
@@ -161,12 +163,24 @@ def _records(state: State, origins: Mapping[TableCapture, str]) -> list[Row]:
 def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]:
     """Return a state's log, which names the snapshot that each kept queue manager comes from."""
     names = {capture.time: origins.get(capture) for capture in state.holding}
-    return [
+    log = [
         replace(capture, kept_from=names.get(capture.captured_at) or capture.kept_from)
         if capture.kept_from and capture.captured_at
         else capture
         for capture in state.log
     ]
+    lost = defaultdict(list)
+    for capture, qmgrs in state.holding.items():
+        for qmgr in qmgrs:
+            lost[qmgr] += [f"{capture.table}.{name}" for name in kept_columns(capture.parts[qmgr])]
+    return with_gaps(log, lost)
+
+
+def unconfirmed_tables(lake: Lake, snapshot_ids: Sequence[str]) -> list[tuple[str, datetime]]:
+    """Return some snapshots' tables that may lack deletions, and since when they may."""
+    rows = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, snapshot_ids).to_pylist()
+    marked = ((row[c.TABLE], read_unconfirmed_since(row["fingerprint"] or "")) for row in rows)
+    return [(table, since) for table, since in marked if since]
 
 
 class StoredTables:

@@ -5,7 +5,7 @@ capture that is stored again becomes a new revision of its snapshot (see `revisi
 """
 
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -25,6 +25,7 @@ from clwl_spark.lakehouse.ingest.last_outages import (
     senders_with_kept_status,
     with_last_outages,
 )
+from clwl_spark.lakehouse.ingest.lost_columns import GivenColumns, keep_last_values, with_gaps
 from clwl_spark.lakehouse.ingest.revisions import Revisions, disputed_snapshots, start_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import (
@@ -293,8 +294,15 @@ def incomplete_captures(captures: Iterable[QmgrCapture]) -> tuple[QmgrCapture, .
     return tuple(capture for capture in captures if capture.state != CaptureState.COMPLETE)
 
 
-def store_tables(
-    lake: Lake, captured: Tables, name: str, start: datetime | None, source: str, policy: GapPolicy
+def store_tables(  # noqa: PLR0913
+    lake: Lake,
+    captured: Tables,
+    name: str,
+    start: datetime | None,
+    source: str,
+    policy: GapPolicy,
+    *,
+    columns: Mapping[str, GivenColumns],
 ) -> StoredCapture | None:
     """Store a capture that is given as validated topology tables, and not as files.
 
@@ -310,8 +318,9 @@ def store_tables(
     for table, rows in captured.items():
         schema = as_table(table, ()).schema
         tables[table] = rows.select(schema.names).cast(schema)
+    lost = keep_last_values(tables, columns, revisions.previous(start))
     search = _gap_search(revisions, dict(tables), CaptureFiles(), start, policy)
-    captures = search.captures()
+    captures = with_gaps(search.captures(), lost)
     for capture in captures:
         # `kept_from` names the earlier snapshot whose definitions fill this queue manager's gap.
         if capture.kept_from:

@@ -4,10 +4,11 @@ A table's `history` has its captures by time. A table with a time column, `as_of
 CONTENT lists all tables of a snapshot, and DEFINING those without which no put could be routed.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 
@@ -17,11 +18,13 @@ from clwl_spark.lakehouse.derived import apply_events
 from clwl_spark.lakehouse.ingest.earlier_puts import drop_outdated_copy
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
+from clwl_spark.lakehouse.ingest.lost_columns import LastValues
 from clwl_spark.lakehouse.ingest.partial_exports import DEFINING
 from clwl_spark.lakehouse.ingest.pruned_rows import PrunedRows
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.ingest.table_captures import SnapshotPlan, StoredTables
 from clwl_spark.lakehouse.ingest.table_states import (
+    DEFINITION_TABLES,
     Absence,
     Histories,
     State,
@@ -32,17 +35,22 @@ from clwl_spark.lakehouse.ingest.whole_capture import gap_notes, incomplete_capt
 from clwl_spark.lakehouse.job.ingest import Captures
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.mq.text.lists import among
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import TableInput, UserTable, open_tables, read_whole
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.store_copies import local_copies
-from clwl_spark.snapshots.table_columns import AS_OF, Fields
-from clwl_spark.snapshots.table_history import TableHistory, content_digest
+from clwl_spark.snapshots.table_columns import AS_OF, Fields, ignored_columns
+from clwl_spark.snapshots.table_gaps import StatedColumns, stated_columns
+from clwl_spark.snapshots.table_history import TableHistory, content_digest, with_unconfirmed_since
 from clwl_spark.snapshots.table_values import InvalidRow, InvalidRowsError
-from clwl_spark.tables import STATUS_TABLES
+from clwl_spark.tables import QUEUES, STATUS_TABLES, SUBSCRIPTIONS, TABLES, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
+
+_DESTINATIONS: Final = (QUEUES.name, TOPICS.name, SUBSCRIPTIONS.name)
+"""The tables whose deleted objects would go on taking messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +132,7 @@ class TableIngest:
         self._now = datetime.now(UTC)
         self._stored = StoredTables(context.lake)
         self._given: Histories = {}
+        self._stated: dict[str, dict[datetime, StatedColumns]] = defaultdict(dict)
         self._invalid: list[InvalidRow] = []
         self._notes: list[str] = []
 
@@ -157,6 +166,12 @@ class TableIngest:
             table: self._stored.histories.get(table, {}) | self._given.get(table, {})
             for table in CONTENT
         }
+        for name in DEFINITION_TABLES:
+            table = TABLES[name]
+            ignored = ignored_columns(table, self._options.fields, self._options.ignore)
+            last_values = LastValues(table, self._stated[name], ignored, self._stored.read)
+            stored = self._stored.histories.get(name, {})
+            histories[name] = last_values.keep(histories[name], stored)
         # No snapshots are written for the time whose puts were deleted, except by the first job
         # with tables, which stores their whole history.
         expired_until = horizon(self._context.lake) if self._stored.histories else None
@@ -207,12 +222,30 @@ class TableIngest:
         for table in tables:
             if AS_OF in table.columns:
                 self._read_history(table)
-        undated = self._read_undated(tables)
+        whole = [table.in_memory() for table in tables if AS_OF not in table.columns]
+        undated = self._read_undated(whole)
         if self._invalid:
             raise InvalidRowsError(self._invalid)
         # Without any definitions nothing is kept, which `store` reports as an error.
         if self._options.is_history or any(undated[name].num_rows for name in DEFINING):
             self._add_single_captures(undated)
+        for table in whole:
+            name = table.table.name
+            stated = stated_columns(table.table, table.texts)
+            self._stated[name] = dict.fromkeys(self._given.get(name, ()), stated)
+        if self._options.is_history:
+            self._reject_empty_histories([table.table.name for table in tables])
+
+    def _reject_empty_histories(self, supplied: Sequence[str]) -> None:
+        """If an export that has failed counted as left out, the job would use yesterday's rows."""
+        for name in among(supplied, DEFINITION_TABLES):
+            stored = self._stored.histories.get(name)
+            if not self._given.get(name) and stored and stored[max(stored)].parts:
+                raise InputError(
+                    f"table '{name}' is empty, but had rows at {format_timestamp(max(stored))}. "
+                    "Nothing was written. Export it again. If it has not changed, leave it out. "
+                    "If all its objects were deleted, supply a row with only the time"
+                )
 
     def _read_undated(self, tables: Sequence[UserTable]) -> dict[str, pa.Table]:
         """Return the rows of each table without a time column, and note the invalid ones."""
@@ -221,7 +254,7 @@ class TableIngest:
         if not self._options.is_history:
             undated = {table: as_table(table, ()).drop_columns(c.SNAPSHOT_ID) for table in CONTENT}
         for table in tables:
-            if table.columns and AS_OF not in table.columns:
+            if table.columns:
                 rows, invalid = read_whole(table)
                 undated[table.table.name] = rows
                 self._invalid += invalid
@@ -243,9 +276,9 @@ class TableIngest:
             self._given[name] = {capture.time: self._with_stored(capture, self._absence(name))}
             self._rows_read[name] = rows.num_rows
 
-    def _absence(self, table: str, *, states_deletions: bool = False) -> Absence:
+    def _absence(self, table: str, *, has_ends: bool = False) -> Absence:
         """Return what it means that a queue manager has no rows at some time of a table."""
-        if states_deletions:
+        if has_ends:
             return Absence.DELETED
         if table in STATUS_TABLES and not self._context.settings.status_lists_only_trouble:
             return Absence.UNKNOWN
@@ -272,11 +305,16 @@ class TableIngest:
         earlier = {
             time: capture
             for time, capture in stored.items()
-            if history.states_deletions and capture.absence == Absence.DELETED
+            if history.has_ends and capture.absence == Absence.DELETED
         }
         # A start or end that has been corrected must not leave its capture in force.
         history.add_times(earlier.keys())
         fingerprints = history.fingerprints()
+        is_trusted = self._context.settings.history_records_deletions or name not in _DESTINATIONS
+        if fingerprints and not is_trusted:
+            last = max(fingerprints)
+            since = history.unconfirmed_since()
+            fingerprints[last] = with_unconfirmed_since(fingerprints[last], since)
         # A stored capture with the same fingerprint is reused, so only the other times are read.
         captures = {
             time: capture
@@ -296,7 +334,8 @@ class TableIngest:
             fingerprint = fingerprints[time]
             capture = TableCapture(name, time, fingerprint, *contents[fingerprint])
             captures[time] = pruned.restore(capture, new_rows[samples[fingerprint]])
-        absence = self._absence(name, states_deletions=history.states_deletions)
+            self._stated[name][time] = history.stated[samples[fingerprint]]
+        absence = self._absence(name, has_ends=history.has_ends)
         self._given[name] = {
             time: self._with_stored(capture, absence) for time, capture in captures.items()
         }

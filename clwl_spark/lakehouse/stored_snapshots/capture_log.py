@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import Final, Self, cast
 
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.capture_files import DefiningFile
 from clwl_spark.snapshots.reading import as_table
@@ -60,7 +61,7 @@ class QmgrCapture:
 
     `file` is its main file, `digest` that file's hash, and `files` the number of files that
     describe it. `is_accepted` means that the job had --accept for it although its dump was
-    complete.
+    complete. `lost_columns` lists each `TABLE.COLUMN` in which it has its last known values.
     """
 
     qmgr: str
@@ -72,6 +73,7 @@ class QmgrCapture:
     digest: str = ""
     has_footer: bool | None = None
     is_accepted: bool | None = None
+    lost_columns: str | None = None
 
     @classmethod
     def of(cls, row: Row) -> Self:
@@ -98,6 +100,12 @@ class QmgrCapture:
         """Whether the user has decided that the snapshot should not define this queue manager."""
         return self.state == CaptureState.ACCEPTED and self.captured_at is None
 
+    @property
+    def columns_without_values(self) -> list[tuple[str, str]]:
+        """The table and name of each of `lost_columns`."""
+        names = (name.partition(".") for name in (self.lost_columns or "").split())
+        return [(table, column) for table, _, column in names]
+
     def is_from(self, file: DefiningFile) -> bool:
         """Return whether it was read from a file, which may since have been renamed or edited."""
         return self.digest == file.digest or self.file == file.name
@@ -114,7 +122,13 @@ class QmgrCapture:
         if self.is_from_tables:
             problem = _GAPS_OF_TABLES.get(self.state, problem)
         problem = problem.format(qmgr=self.qmgr)
-        if self.state == CaptureState.REJECTED and not self.kept_from:
+        if self.lost_columns:
+            lost = " or ".join(
+                f"{KEYWORDS[table].get(column, column.upper())} in table '{table}'"
+                for table, column in self.columns_without_values
+            )
+            problem = f"no row of {self.qmgr} has {lost} any more, so its last known values apply"
+        if self.lost_columns or (self.state == CaptureState.REJECTED and not self.kept_from):
             return problem
         if not (self.is_gap or self.kept_from):
             return f"the files of {self.qmgr} are accepted as they are"
@@ -125,6 +139,34 @@ class QmgrCapture:
         age = f"{hours // 24} days" if hours >= 2 * 24 else f"{max(hours, 0)} h"
         time = format_timestamp(self.captured_at, "seconds")
         return f"{problem}, so its definitions are those of {time} ({age} old)"
+
+    def remedy(self) -> str:
+        """Say how to close its gap."""
+        qmgr = self.qmgr
+        if self.lost_columns:
+            options = " ".join(f"--ignore-columns {name}" for name in self.lost_columns.split())
+            return (
+                "Restore the values in that export, and run the job again. If MQ's defaults apply "
+                f"now, run the job once with `{options}`"
+            )
+        # `clwl collect` got no reply from it, so there is no file to supply.
+        if self.state == CaptureState.UNANSWERED:
+            return f"Run `clwl collect` again. If {qmgr} is retired, remove it from the inventory"
+        if self.state == CaptureState.REJECTED:
+            return (
+                "Correct the statement, which the table ingest_rejects shows, and run the job "
+                f"again. If it does not matter, add `--accept {qmgr}`"
+            )
+        supply = "Supply the dump"
+        accept = "If its short or old dump is right"
+        if self.is_from_tables:
+            supply = f"Add the rows of {qmgr} to that export,"
+            accept = "If only the absent objects were deleted"
+        return (
+            f"{supply} and run the job again. If {qmgr} no longer exists, run the job once with "
+            f"`--retire {qmgr}`. If it is captured less often, add `--set rarely_dumped={qmgr}`. "
+            f"{accept}, add `--accept {qmgr}`"
+        )
 
     def to_json(self) -> Row:
         return {

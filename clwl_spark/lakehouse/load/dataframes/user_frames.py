@@ -17,6 +17,7 @@ from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.ingest.earlier_puts import record_stated_start
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.later_captures import renew_kept_statuses
+from clwl_spark.lakehouse.ingest.lost_columns import GivenColumns
 from clwl_spark.lakehouse.ingest.whole_capture import store_tables
 from clwl_spark.lakehouse.load.compare.changed_values import note_changed_values
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY
@@ -64,8 +65,10 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.rows import json_list, only_keys, optional_json, without_keys, without_nulls
 from clwl_spark.snapshots.comparison import CONTENT
-from clwl_spark.snapshots.from_frames import checked_frames
+from clwl_spark.snapshots.from_frames import checked_frames, open_tables
 from clwl_spark.snapshots.in_memory import check_snapshot_name
+from clwl_spark.snapshots.table_columns import ignored_columns
+from clwl_spark.snapshots.table_gaps import stated_columns
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import releasing
@@ -171,12 +174,20 @@ def ingest_frames(  # noqa: PLR0913
     """
     check_snapshot_name(snapshot)
     start = None if valid_from is None else parse_time_option("valid_from", valid_from)
-    inspection = checked_frames(lake, tables, snapshot, fields, ignore)
+    opened = [table.in_memory() for table in open_tables(lake.spark, tables, fields or {}, ignore)]
+    inspection = checked_frames(lake, opened, snapshot)
     stored = None
     if policy:
         # Missing queue managers are filled in as for ingested files, which needs the rows in Arrow.
         arrow_tables = {name: to_arrow(inspection.frames[name]) for name in tables}
-        stored = store_tables(lake, arrow_tables, snapshot, start, SOURCE, policy)
+        columns = {
+            table.table.name: GivenColumns(
+                stated_columns(table.table, table.texts),
+                ignored_columns(table.table, fields or {}, ignore),
+            )
+            for table in opened
+        }
+        stored = store_tables(lake, arrow_tables, snapshot, start, SOURCE, policy, columns=columns)
     if stored is None:
         row = _snapshot_row(lake, snapshot, start, has_changed=bool(inspection.changed_content))
         commit_snapshots(lake, inspection, snapshot_frame(lake, row))
