@@ -33,7 +33,6 @@ from clwl_spark.snapshots.views import (
     VIEW_KEY,
     VIEWER,
     TopologyFrames,
-    describe_viewers,
 )
 from clwl_spark.spark.frames import frame_from_arrow, rows_at_hand, to_arrow, where_in
 from clwl_spark.tables import columns as c
@@ -87,17 +86,10 @@ ROUTE_COLUMNS: Final = (
 CURRENT_COLUMNS: Final = (c.CHANNEL, c.REMOTE_QMGR, c.XMITQ)
 
 
-def sender_attributes(view_keys: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return CLWLMRUC and the transmission queue settings of each (snapshot_id, viewer).
-
-    The settings are DEFCLXQ, the queues with a CLCHNAME, and the queues that channels use now.
-    """
-    return add_sender_attributes(describe_viewers(view_keys, topology), topology)
-
-
 def add_sender_attributes(senders: DataFrame, topology: TopologyFrames) -> DataFrame:
     """Return each sending queue manager's CLWLMRUC and transmission queue settings.
 
+    The settings are DEFCLXQ, the queues with a CLCHNAME, and the queues that channels use now.
     `senders` is the result of `describe_viewers`.
     """
     queues = local_queue_definitions(senders, topology).where(

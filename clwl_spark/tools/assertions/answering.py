@@ -32,6 +32,7 @@ from clwl_spark.routing.paths.readers import InstanceReaders, ReaderState, reade
 from clwl_spark.routing.paths.visits import walk_hops
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.model import (
     Answer,
@@ -50,7 +51,7 @@ from clwl_spark.tools.assertions.model import (
     WholePath,
     XmitqLine,
 )
-from clwl_spark.tools.separation.separation import possible_legs
+from clwl_spark.tools.separation.legs import possible_legs
 
 
 class SnapshotAnswers:
@@ -63,18 +64,16 @@ class SnapshotAnswers:
 
     def network(self) -> SnapshotNames:
         """Return the snapshot's queue managers, queues and channels."""
-        topology = self._network.topology
-        queues = topology.queues.select(c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ).distinct().collect()
-        xmitqs = {row[c.QUEUE] for row in queues if row[c.USAGE] == Usage.XMITQ}
+        columns = (c.QUEUE, c.USAGE, c.RQMNAME, c.XMITQ)
+        queues = self._network.snapshot.distinct(QUEUES.name, columns)
+        xmitqs = {name for name, usage, _, _ in queues if usage == Usage.XMITQ}
         # A remote queue that resolves to a transmission queue can name a queue manager that is
         # outside the snapshot. Assertions may use such a name.
-        remote_qmgrs = {
-            row[c.RQMNAME] for row in queues if row[c.XMITQ] or row[c.RQMNAME] in xmitqs
-        }
+        remote_qmgrs = {rqmname for _, _, rqmname, xmitq in queues if xmitq or rqmname in xmitqs}
         qmgrs = {qmgr for qmgr, _, _ in self._channels.rows} | self._network.defined
         return SnapshotNames(
             qmgrs=frozenset(qmgrs),
-            objects=frozenset(str(row[c.QUEUE]) for row in queues),
+            objects=frozenset(name for name, *_ in queues),
             channels=frozenset(
                 KnownChannel(channel=channel, qmgr=qmgr, cluster=cluster)
                 for qmgr, channel, cluster in self._channels.rows

@@ -11,17 +11,7 @@ from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.mq.text.lists import and_more
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.separation.separation import (
-    BESIDE,
-    CHANNELS,
-    NAMES,
-    NEXT_XMITQ,
-    ON_CHANNEL,
-    ON_XMITQ,
-    QUEUES,
-    XMITQS,
-    Separation,
-)
+from clwl_spark.tools.separation.separation import Separation
 
 _NO_CHANNEL: Final = "(set by a definition)"
 
@@ -58,7 +48,7 @@ def render_separation(separation: Separation) -> RenderableType:
 def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> Listing:
     """Return a table of each channel's transmission queue, and the queues that use it.
 
-    BESIDE counts the other queues on the same transmission queue. The queue manager's column is
+    `beside` counts the other queues on the same transmission queue. The queue manager's column is
     shown only `with_qmgr`.
     """
     numbers = ("queues", "other queues")
@@ -68,9 +58,9 @@ def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> List
             _xmitq_text(line),
             line[c.CHANNEL] or _NO_CHANNEL,
             line[c.DEST_QMGR],
-            f"{line[QUEUES]:,}",
-            f"{line[BESIDE]:,}",
-            _names_with_rest(line[NAMES], line[QUEUES]),
+            f"{line['queues']:,}",
+            f"{line['beside']:,}",
+            _names_with_rest(line["names"], line["queues"]),
         )
         for line in lines
     ]
@@ -79,9 +69,9 @@ def _channels_table(lines: Sequence[dict[str, Any]], *, with_qmgr: bool) -> List
 
 
 def _xmitq_text(line: dict[str, Any]) -> str:
-    if line[NEXT_XMITQ] == line[c.XMITQ]:
+    if line["next_xmitq"] == line[c.XMITQ]:
         return str(line[c.XMITQ])
-    return f"{line[c.XMITQ]} ({line[NEXT_XMITQ]} after the next start)"
+    return f"{line[c.XMITQ]} ({line['next_xmitq']} after the next start)"
 
 
 def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
@@ -95,10 +85,10 @@ def _queues_table(queues: Sequence[dict[str, Any]]) -> Listing:
     rows = [
         (
             queue[c.QUEUE],
-            ", ".join(queue[CHANNELS]) or _NO_CHANNEL,
-            ", ".join(queue[XMITQS]),
-            _names_with_rest(queue[f"{ON_CHANNEL}_{NAMES}"], queue[ON_CHANNEL]),
-            _names_with_rest(queue[f"{ON_XMITQ}_{NAMES}"], queue[ON_XMITQ]),
+            ", ".join(queue["channels"]) or _NO_CHANNEL,
+            ", ".join(queue["xmitqs"]),
+            _names_with_rest(queue["on_channel_names"], queue["on_channel"]),
+            _names_with_rest(queue["on_xmitq_names"], queue["on_xmitq"]),
         )
         for queue in queues
     ]

@@ -104,12 +104,11 @@ class XmitqOptions(Options):
             )
 
     def table_access(self) -> TableAccess:
-        from clwl_spark.tables import ROUTED, SNAPSHOTS
-        from clwl_spark.tools.xmitq.switch import SWITCH_TABLES
+        from clwl_spark.tables import ROUTED, SNAPSHOTS, SWITCHED_MESSAGES, SWITCHES
 
         if self.start_at is None:
             return TableAccess(needs=SNAPSHOTS.name)
-        return TableAccess(ROUTED, [x.name for x in SWITCH_TABLES], needs=SNAPSHOTS.name)
+        return TableAccess(ROUTED, [SWITCHES.name, SWITCHED_MESSAGES.name], needs=SNAPSHOTS.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,8 +141,7 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
     and return the result.
     """
     from clwl_spark.snapshots.views import UnknownQueueManagerError
-    from clwl_spark.tools.xmitq.associations import read_associations, shared_xmitq_warnings
-    from clwl_spark.tools.xmitq.switch import describe_switch, simulate_switch
+    from clwl_spark.tools.xmitq.associations import read_associations
 
     snapshot_id = context.snapshot(options.snapshot)
     channels = read_associations(context.lake, options.qmgr, snapshot_id)
@@ -157,6 +155,15 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
         channels = [sender for sender in channels if sender.channel == options.channel]
     if options.start_at is None:
         return XmitqResult(options.qmgr, snapshot_id, channels)
+    return _run_switch(context, options, snapshot_id, channels)
+
+
+def _run_switch(
+    context: Context, options: XmitqOptions, snapshot_id: str, channels: Sequence[Association]
+) -> SwitchResult:
+    from clwl_spark.tools.xmitq.associations import shared_xmitq_warnings
+    from clwl_spark.tools.xmitq.switch import describe_switch, simulate_switch
+
     pending = next((x for x in channels if x.pending), None)
     if pending is None:
         raise UsageError(
@@ -169,7 +176,7 @@ def run(context: Context, options: XmitqOptions) -> XmitqResult | SwitchResult:
         _switch_request(options, snapshot_id, pending, context.zone),
         context.routed_rule_set(),
     )
-    warnings = shared_xmitq_warnings([(pending.channel, pending.beside)])
+    warnings = shared_xmitq_warnings([pending])
     return SwitchResult(summary, [str(pending.text), *describe_switch(summary), *warnings])
 
 

@@ -1,12 +1,17 @@
 """The transmission queues of channels, and a switch between two, for a terminal."""
 
+from __future__ import annotations
+
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from rich.console import RenderableType
 
 from clwl_spark.cli.screen.terminal import Listing, row_of
 from clwl_spark.tools.xmitq.associations import Association, shared_xmitq_warnings
-from clwl_spark.tools.xmitq.switch import SwitchSummary
+
+if TYPE_CHECKING:
+    from clwl_spark.tools.xmitq.switch import SwitchSummary
 
 
 def render_xmitq_channels(
@@ -17,10 +22,7 @@ def render_xmitq_channels(
     return [
         Listing(headings, [_association_row(association) for association in channels], title=title),
         *(association.text for association in channels if association.text is not None),
-        # `beside` has the sender and server channels that use the same transmission queue.
-        *shared_xmitq_warnings(
-            (association.channel, association.beside) for association in channels
-        ),
+        *shared_xmitq_warnings(channels),
     ]
 
 

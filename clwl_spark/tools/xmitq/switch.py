@@ -212,9 +212,6 @@ def _metrics_without_messages(request: SwitchRequest) -> dict[str, Any]:
     return _switch_metrics(_place(no_times, no_times, request), request.pace.start)
 
 
-SWITCH_TABLES: Final = (SWITCHES, SWITCHED_MESSAGES)
-
-
 @dataclass(frozen=True, slots=True)
 class SwitchSummary:
     """The result of a simulated switch.
@@ -278,7 +275,7 @@ def simulate_switch(lake: Lake, request: SwitchRequest, rule_set: RuleSet) -> Sw
     before it starts (SEMANTICS 8, "Who waits"). For an earlier stop, reallocation is calculated but
     not stored, and can raise the errors of `resolve_events`.
     """
-    lake.create(SWITCH_TABLES)
+    lake.create([SWITCHES, SWITCHED_MESSAGES])
     switch_id = uuid.uuid4().hex
     stop = _stop_event(request)
     (waits,) = waiting_filters(lake, [stop])

@@ -1,7 +1,9 @@
 """Which queues share channels and transmission queues."""
 
 import pytest
+from support.estates.small_worlds import alias, at, rcvr, snapshot, topic
 from tools.separation.conftest import NEAR
+from tools.share_queue.lakes import lake_of
 
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.tools.separation.separation import SeparationQuestion, read_separation
@@ -62,3 +64,20 @@ def test_a_queue_is_told_who_is_with_it_and_who_is_beside_it(lake):
     assert (stock["on_channel"], stock["on_xmitq"]) == (7, 2)
     assert stock["on_channel_names"] == ["BILLS", "BILLS.ALIAS", "IN.BILLS", "IN.NOTES", "NOTES"]
     assert stock["on_xmitq_names"] == ["IN.SAFE", "SAFE"]
+
+
+def test_an_alias_of_a_topic_uses_only_the_channels_to_real_members(spark, tmp_path):
+    lake = lake_of(
+        spark,
+        tmp_path / "lake",
+        snapshot("S1"),
+        *at(
+            "S1",
+            rcvr("QM1"),
+            rcvr("QM2"),
+            topic("QM1", "NEWS", "news", proxysub="FORCE"),
+            alias("QM1", "NEWS.ALIAS", "NEWS", targtype="TOPIC"),
+        ),
+    )
+    names = {key: line["names"] for key, line in lines_of(lake).items()}
+    assert names == {("QM1", NEAR, "TO.QM2"): ["NEWS.ALIAS"]}

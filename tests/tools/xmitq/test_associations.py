@@ -18,12 +18,9 @@ from clwl_spark.snapshots.catalog import MissingSnapshotError, select_snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tools.xmitq.associations import (
     Association,
-    CurrentXmitq,
     SwitchCause,
-    backlog_text,
     read_associations,
     shared_xmitq_warnings,
-    switch_cause,
 )
 
 pytestmark = pytest.mark.full
@@ -85,33 +82,35 @@ def test_why_one_definition_wins(matches, why):
 
 @pytest.mark.quick
 @pytest.mark.parametrize(
-    ("present", "following", "matches", "cause"),
+    ("current", "following", "matches", "more", "cause"),
     [
-        (CurrentXmitq("A", is_gone=True), "B", [("B", "T*")], SwitchCause.PRESENT_IS_GONE),
-        (CurrentXmitq("A"), OLD, [], SwitchCause.PRESENT_FITS_LESS),
-        (CurrentXmitq("A"), "B", [("B", "T*")], SwitchCause.PRESENT_FITS_LESS),
-        (CurrentXmitq("A", clchname="T*"), "B", [("B", "TO"), ("A", "T*")],
-         SwitchCause.ANOTHER_FITS_BETTER),
-        (CurrentXmitq("A", False, "TO", "T*"), "B", [("B", "TO*"), ("A", "T*")],
+        ("A", "B", [("B", "T*")], {"current_is_gone": True}, SwitchCause.PRESENT_IS_GONE),
+        ("A", OLD, [], {}, SwitchCause.PRESENT_FITS_LESS),
+        ("A", "B", [("B", "T*")], {}, SwitchCause.PRESENT_FITS_LESS),
+        ("A", "B", [("B", "TO"), ("A", "T*")], {}, SwitchCause.ANOTHER_FITS_BETTER),
+        ("A", "B", [("B", "TO*"), ("A", "T*")], {"clchname_before": "TO"},
          SwitchCause.PRESENT_FITS_LESS),
-        (CurrentXmitq("A", False, "*", "T*"), "B", [("B", "TO"), ("A", "T*")],
+        ("A", "B", [("B", "TO"), ("A", "T*")], {"clchname_before": "*"},
          SwitchCause.ANOTHER_FITS_BETTER),
-        (CurrentXmitq(OLD), "B", [("B", "T*")], SwitchCause.ANOTHER_FITS_BETTER),
-        (CurrentXmitq(OLD), "SYSTEM.CLUSTER.TRANSMIT.TO", [], SwitchCause.DEFCLXQ_CHANGED),
-        (CurrentXmitq("B"), "B", [("B", "T*")], None),
-        (CurrentXmitq(), "B", [("B", "T*")], None),
+        (OLD, "B", [("B", "T*")], {}, SwitchCause.ANOTHER_FITS_BETTER),
+        (OLD, "SYSTEM.CLUSTER.TRANSMIT.TO", [], {}, SwitchCause.DEFCLXQ_CHANGED),
+        ("B", "B", [("B", "T*")], {}, None),
+        (None, "B", [("B", "T*")], {}, None),
     ],
 )  # fmt: skip
-def test_the_three_kinds_of_change(present, following, matches, cause):
-    assert switch_cause(present, following, matches) is cause
+def test_the_three_kinds_of_change(current, following, matches, more, cause):
+    assert Association("TO", "QM", current, following, matches, "SCTQ", **more).cause is cause
 
 
 @pytest.mark.quick
 def test_what_the_old_queue_holds():
-    assert "unknown: check XQMSGSA" in backlog_text(CurrentXmitq("A"))
-    assert "holds no message" in backlog_text(CurrentXmitq("A", backlog=0))
-    assert "A still holds 1 message for the channel" in backlog_text(CurrentXmitq("A", backlog=1))
-    assert backlog_text(CurrentXmitq("A", is_gone=True, backlog=3)).startswith("A does not exist")
+    def text(**more):
+        return Association("TO", "QM", "A", OLD, [], "SCTQ", **more).text
+
+    assert "unknown: check XQMSGSA" in text()
+    assert "holds no message" in text(backlog=0)
+    assert "A still holds 1 message for the channel" in text(backlog=1)
+    assert "A does not exist" in text(backlog=3, current_is_gone=True)
 
 
 @pytest.mark.slow
@@ -151,7 +150,7 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
     for name, found in rows.items():
         put_rows(lake, name, found)
     found = read_associations(lake, "GATE", "S1")
-    assert [(x.channel, [y.channel for y in x.beside]) for x in found] == [
+    assert [(x.channel, [y.channel for y in x.message_channels]) for x in found] == [
         ("TO.QM1", ["A.NOW", "B.NEXT"]), ("TO.QM2", ["A.NOW"]), ("TO.QM3", ["A.NOW"]),
     ]  # fmt: skip
     text = found[0].to_json()["message_channels"][1]["text"]
@@ -162,7 +161,7 @@ def test_sender_and_server_channels_on_the_same_queues_are_told(spark, tmp_path)
         "channel": "B.NEXT", "chltype": "SDR", "xmitq": "NEW", "conname": "far(1414)",
         "text": text,
     }  # fmt: skip
-    first, second = shared_xmitq_warnings((x.channel, x.beside) for x in found)
+    first, second = shared_xmitq_warnings(found)
     assert f"{OLD}, the transmission queue of cluster-sender channel TO.QM1 and 2 more" in first
     assert second == text
 
