@@ -4,8 +4,9 @@ Source: SEMANTICS 9, P17, P19.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
+from itertools import takewhile
 from typing import Final
 
 import pandas as pd
@@ -134,33 +135,32 @@ def check_topic_string(text: str) -> None:
         )
 
 
-def join_subscriptions_below(
-    topics: DataFrame, subscriptions: DataFrame, on: Sequence[str]
-) -> DataFrame:
-    """Join topics with the subscriptions whose pattern can match the topic or a string below it.
+class TopicIndex:
+    """Finds the topic strings at or below which a subscription's pattern can match.
 
-    A pair is tried only if one `literal_prefix` begins with the other.
-
-    Args:
-        topics: (topicstr, ...).
-        subscriptions: (pattern, wschema, ...).
-        on: other join columns.
+    There may be as many topics as subscriptions. So a pair is tried only if the levels before the
+    first wildcard of one begin with those of the other.
     """
-    topic_prefix = literal_prefix(c.TOPICSTR)
-    pattern_prefix = literal_prefix(PATTERN)
-    key = [*on, STEM]
 
-    # Patterns whose prefix is the topic's, or above it.
-    topic_ancestors = topics.withColumn(STEM, F.explode(ancestors(topic_prefix)))
-    from_above = topic_ancestors.join(subscriptions.withColumn(STEM, pattern_prefix), key)
+    def __init__(self, topics: Iterable[str]) -> None:
+        self._at: dict[tuple[str, ...], list[str]] = {}
+        self._below: dict[tuple[str, ...], list[str]] = {}
+        for topic in topics:
+            levels = _literal_levels(topic)
+            self._at.setdefault(levels, []).append(topic)
+            for depth in range(len(levels)):
+                self._below.setdefault(levels[:depth], []).append(topic)
 
-    # Patterns whose prefix is strictly below the topic's.
-    pattern_ancestors = subscriptions.withColumn(STEM, F.explode(ancestors(pattern_prefix)))
-    pattern_ancestors = pattern_ancestors.where(F.col(STEM) != pattern_prefix)
-    from_below = topics.withColumn(STEM, topic_prefix).join(pattern_ancestors, key)
+    def reached_by(self, pattern: str, wschema: str) -> list[str]:
+        levels = _literal_levels(pattern)
+        candidates = list(self._below.get(levels, ()))
+        for depth in range(len(levels) + 1):
+            candidates += self._at.get(levels[:depth], ())
+        return [topic for topic in candidates if reaches_below(pattern, wschema, topic)]
 
-    pairs = from_above.unionByName(from_below).drop(STEM)
-    return pairs.mapInPandas(_filter_reaching, pairs.schema)
+
+def _literal_levels(string: str) -> tuple[str, ...]:
+    return tuple(takewhile(frozenset("+#*?").isdisjoint, string.split("/")))
 
 
 def reaches_below(pattern: str, wschema: str, topic: str) -> bool:
@@ -212,9 +212,3 @@ def _skip_stars(pattern: str, positions: set[int]) -> set[int]:
             end += 1
             reached.add(end)
     return reached
-
-
-def _filter_reaching(frames: Iterator[pd.DataFrame]) -> Iterator[pd.DataFrame]:
-    for frame in frames:
-        rows = zip(frame[PATTERN], frame[c.WSCHEMA], frame[c.TOPICSTR], strict=True)
-        yield frame[[reaches_below(*row) for row in rows]]

@@ -24,7 +24,7 @@ from clwl_spark.tables.topics import (
     SUBSCRIBED,
     VALUE,
 )
-from clwl_spark.tools.topics.topics import STAYS, TopicCost, TopicDesign
+from clwl_spark.tools.topics.topics import TopicCost, TopicDesign
 
 MAX_COST_ROWS: Final = 20
 _ROUTES: Final = (ClusterRoute.DIRECT.value, ClusterRoute.TOPICHOST.value)
@@ -91,7 +91,7 @@ def _scopes_table(rows: Sequence[dict[str, Any]]) -> Listing:
     )
     names = (c.CLUSTER, c.TOPIC, c.PUB_SCOPE, c.SUB_SCOPE)
     # These are the columns for the headings in `numbers`, in the same order.
-    counts = ("asked", STAYS, "saved_direct", "saved_topichost", "held")
+    counts = ("asked", "stays", "saved_direct", "saved_topichost", "held")
     cells = [row_of(*pick(row, (*names, *counts)).values()) for row in rows[:MAX_COST_ROWS]]
     return Listing(("cluster", "topic", "PUBSCOPE", "SUBSCOPE", *numbers), cells, numbers)
 

@@ -4,23 +4,18 @@ import itertools
 import random
 from collections import Counter
 
+import pyarrow as pa
 import pytest
-from pyspark.sql import functions as F
-from support.random_cases.worlds import frame
+from support.estates.small_worlds import NOON
 
 from clwl_spark.routing.planning import topic_strings
-from clwl_spark.routing.planning import topic_strings as reached
 from clwl_spark.routing.planning.topic_strings import reaches_below, topic_matches
+from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import TOPIC_COSTS
-from clwl_spark.tools.topics.topics import (
-    cluster_topic_definitions,
-    find_topic_conflicts,
-    topic_costs,
-    topic_scopes,
-)
+from clwl_spark.tables import TABLES, TOPIC_COSTS
+from clwl_spark.tools.topics.topics import TopicQuestion, analyse_topics
 
-pytestmark = [pytest.mark.full, pytest.mark.slow]
+pytestmark = pytest.mark.full
 
 TOPICS = ("/a", "/a/b", "/a/b/c", "/b", "c")
 ASKED = ("/a", "/a/#", "/a/b", "/a/+/c", "/a/b/c/d", "#", "/+/b", "/b/x", "/b/#", "c/+", "x", "/+")
@@ -86,19 +81,25 @@ def counted(members, defined, subscriptions):
     return rows
 
 
-def costs_of(spark, members, defined, subscriptions):
+def analysed(spark, members, defined, subscriptions):
     channels = [
-        {"qmgr": qmgr, "cluster": cluster, "channel": f"TO.{qmgr}", "observer": observer}
+        {"qmgr": qmgr, "cluster": cluster, "channel": f"TO.{qmgr}", "observer": "*"}
         for qmgr, cluster in members
-        for observer in ("*", "QM9")
     ]
-    told = {"cluster_channels": channels, "topics": defined, "subscriptions": subscriptions}
-    frames = {
-        name: frame(spark, name, [{"snapshot_id": "S1", **row} for row in rows])
-        for name, rows in told.items()
+    valid = [{"valid_from": NOON, "status": "VALID"}]
+    stored = {
+        "snapshots": valid,
+        "cluster_channels": channels,
+        "topics": defined,
+        "subscriptions": subscriptions,
     }
-    definitions = cluster_topic_definitions(frames["topics"])
-    return topic_costs(definitions, frames["cluster_channels"], frames["subscriptions"])
+    tables = {
+        name: pa.Table.from_pylist(
+            [{"snapshot_id": "S1", **row} for row in rows], TABLES[name].arrow(TABLES[name].names)
+        )
+        for name, rows in stored.items()
+    }
+    return analyse_topics(MemoryTables(spark, tables), TopicQuestion())
 
 
 def test_random_designs_cost_what_a_plain_count_says(spark):
@@ -113,8 +114,8 @@ def test_random_designs_cost_what_a_plain_count_says(spark):
         for (topic, qmgr), cost in counted(*own).items():
             expected[cluster, topic, qmgr] = cost
     names = TOPIC_COSTS.names[-5:]
-    rows = costs_of(spark, members, defined, subscriptions).collect()
-    found = {(x.cluster, x.topic, x.qmgr): tuple(x[name] for name in names) for x in rows}
+    rows = analysed(spark, members, defined, subscriptions).costs
+    found = {(x["cluster"], x["topic"], x["qmgr"]): tuple(x[name] for name in names) for x in rows}
     assert found == expected
     assert len(found) > 300
 
@@ -125,35 +126,31 @@ def test_a_blocking_topic_is_not_asked_for_by_less_specific_wildcards(spark):
         {"qmgr": "B", "sub_name": x, "topicstr": x} for x in ("#", "/a/+", "/a/b/#", "/a/b")
     ]
     members = [("A", "K"), ("B", "K")]
-    costs = costs_of(spark, members, [topic | {"wildcard": "BLOCK"}], subscriptions)
-    assert {x.qmgr: x.subscribed for x in costs.collect()} == {"A": 0, "B": 2}
+    costs = analysed(spark, members, [topic | {"wildcard": "BLOCK"}], subscriptions).costs
+    assert {x["qmgr"]: x["subscribed"] for x in costs} == {"A": 0, "B": 2}
 
 
 def test_a_subscriptions_own_scope_goes_before_the_topics_and_saves_proxies(spark):
-    same = {"snapshot_id": "S1", "cluster": "K"}
-    definitions = cluster_topic_definitions(
-        frame(spark, "topics", [
-            {**same, "qmgr": "QM1", "topic": "OPEN", "topicstr": "/o", "observer": "*"},
-            {**same, "qmgr": "QM1", "topic": "HOME", "topicstr": "/h", "sub_scope": "QMGR",
-             "pub_scope": "QMGR", "observer": "*"},
-            {**same, "qmgr": "QM1", "topic": "ALWAYS", "topicstr": "/f", "proxysub": "FORCE",
-             "observer": "*"},
-        ])
-    )  # fmt: skip
-    members = [{**same, "qmgr": x, "channel": x, "observer": "*"} for x in ("QM1", "QM2", "QM3")]
+    same = {"cluster": "K", "qmgr": "QM1", "observer": "*"}
+    definitions = [
+        {**same, "topic": "OPEN", "topicstr": "/o"},
+        {**same, "topic": "HOME", "topicstr": "/h", "sub_scope": "QMGR", "pub_scope": "QMGR"},
+        {**same, "topic": "ALWAYS", "topicstr": "/f", "proxysub": "FORCE"},
+    ]
+    members = [(qmgr, "K") for qmgr in ("QM1", "QM2", "QM3")]
     asked = [
         ("QM1", "/o/a", "QMGR", "USER"), ("QM1", "/o/b", None, "USER"),
         ("QM2", "/h/a", None, "USER"), ("QM2", "/h/b", "ALL", "USER"),
         ("QM2", "/o/b", None, "PROXY"), ("QM3", "/o/b", None, "PROXY"),
         ("QM2", "/f/a", "QMGR", "USER"),
     ]  # fmt: skip
-    subscriptions = frame(spark, "subscriptions", [
-        {"snapshot_id": "S1", "qmgr": qmgr, "sub_name": f"{string} {subtype}", "topicstr": string,
+    subscriptions = [
+        {"qmgr": qmgr, "sub_name": f"{string} {subtype}", "topicstr": string,
          "sub_scope": scope, "subtype": subtype}
         for qmgr, string, scope, subtype in asked
-    ])  # fmt: skip
-    channels = frame(spark, "cluster_channels", members)
-    scopes = topic_scopes(definitions, channels, subscriptions)
+    ]  # fmt: skip
+    found = analysed(spark, members, definitions, subscriptions)
+    scopes = found.scopes
     always, home, open_ = scopes
     assert (home["topic"], home["pub_scope"], home["sub_scope"]) == ("HOME", "QMGR", "QMGR")
     assert (open_["pub_scope"], open_["sub_scope"]) == ("ASPARENT", "ASPARENT")
@@ -161,17 +158,17 @@ def test_a_subscriptions_own_scope_goes_before_the_topics_and_saves_proxies(spar
     assert [home[x] for x in names] == [2, 1, 2, 1, 0]
     assert [open_[x] for x in names] == [2, 1, 2, 0, 2], "the host does not hold its own strings"
     assert [always[x] for x in names] == [1, 1, 0, 0, 0], "it asks for all, whoever subscribes"
-    costs = topic_costs(definitions, channels, subscriptions).collect()
-    going = subscriptions.withColumn("sub_scope", F.lit("ALL"))
-    all_of_them = topic_costs(definitions, channels, going).collect()
+    costs = found.costs
+    going = [row | {"sub_scope": "ALL"} for row in subscriptions]
+    all_of_them = analysed(spark, members, definitions, going).costs
     for route in ("direct", "topichost"):
         now, then = (Counter() for _ in range(2))
         for counter, rows in ((now, costs), (then, all_of_them)):
             for row in rows:
-                counter[row.topic] += row[f"{route}_proxies"]
+                counter[row["topic"]] += row[f"{route}_proxies"]
         saved = {x["topic"]: x[f"saved_{route}"] for x in scopes}
         assert saved == {name: then[name] - now[name] for name in saved}
-    held = {(x.topic, x.qmgr): x.direct_proxies for x in costs}
+    held = {(x["topic"], x["qmgr"]): x["direct_proxies"] for x in costs}
     assert (held["OPEN", "QM2"], held["HOME", "QM1"]) == (1, 1)
 
 
@@ -182,10 +179,9 @@ def test_the_definition_altered_first_was_there_first(spark):
         {"qmgr": "QM2", "topicstr": "/seen", "altered": "2026-08-01 10.00.00", "observer": "QM1"},
         {"qmgr": "QM3", "topicstr": "/old", "altered": "2026-09-03 10.00.00", "observer": "QM1"},
     ]
-    common = {"snapshot_id": "S1", "topic": "T", "cluster": "K"}
-    topics = frame(spark, "topics", [common | row for row in rows])
-    found = find_topic_conflicts(cluster_topic_definitions(topics)).collect()
-    assert {(x.qmgr, x["value"], x.code) for x in found} == {
+    topics = [{"topic": "T", "cluster": "K"} | row for row in rows]
+    found = analysed(spark, [], topics, []).conflicts
+    assert {(x["qmgr"], x["value"], x["code"]) for x in found} == {
         ("QM1", "/new", "AMQ9465"), ("QM2", "/old", "AMQ9466"), ("QM3", "/old", "AMQ9466"),
     }  # fmt: skip
 
@@ -225,30 +221,31 @@ STRINGS = strings_of(("", "a", "a*"))
 VANS = [f"vans/{n}" for n in range(100)]
 
 
-def paired(spark, pair, column, strings, patterns):
-    """(pattern, wschema, string) that a function of strings and subscriptions brings together."""
-    one = frame_from_rows(spark, [("K", x) for x in strings], f"k string, {column} string")
+def joined(spark, strings, patterns):
+    """(pattern, wschema, string) of the publications that match a subscription."""
+    one = frame_from_rows(spark, [("K", x) for x in strings], "k string, object_name string")
     rows = [("K", *x) for x in patterns]
     other = frame_from_rows(spark, rows, "k string, pattern string, wschema string")
-    found = pair(one, other, ["k"]).select("pattern", "wschema", column)
-    return sorted(map(tuple, found.collect()))
+    found = topic_strings.join_subscriptions(one, other, ["k"])
+    return sorted(map(tuple, found.select("pattern", "wschema", "object_name").collect()))
+
+
+def indexed(_spark, strings, patterns):
+    """(pattern, wschema, string) of the topics that a subscription reaches."""
+    index = topic_strings.TopicIndex(strings)
+    return sorted((*x, string) for x in patterns for string in index.reached_by(*x))
 
 
 @pytest.mark.parametrize(
-    ("module", "pair", "test", "column"),
-    [
-        (topic_strings, "join_subscriptions", "topic_matches", "object_name"),
-        (reached, "join_subscriptions_below", "reaches_below", "topicstr"),
-    ],
+    ("paired", "test"),
+    [(joined, "topic_matches"), (indexed, "reaches_below")],
     ids=["publications", "topics"],
 )
-def test_a_pattern_finds_all_its_strings_and_is_not_tried_on_all(
-    spark, monkeypatch, module, pair, test, column
-):
-    pair, fits = getattr(module, pair), getattr(module, test)
+def test_a_pattern_finds_all_its_strings_and_is_not_tried_on_all(spark, monkeypatch, paired, test):
+    fits = getattr(topic_strings, test)
     expected = sorted((*x, y) for x in PATTERNS for y in STRINGS if fits(*x, y))
-    assert paired(spark, pair, column, STRINGS, PATTERNS) == expected
+    assert paired(spark, STRINGS, PATTERNS) == expected
     tried = []
-    monkeypatch.setattr(module, test, lambda *x: tried.append(x) or True)
-    assert len(paired(spark, pair, column, VANS, [(f"{x}/#", "TOPIC") for x in VANS])) == len(VANS)
+    monkeypatch.setattr(topic_strings, test, lambda *x: tried.append(x) or True)
+    assert len(paired(spark, VANS, [(f"{x}/#", "TOPIC") for x in VANS])) == len(VANS)
     assert len(tried) <= len(VANS)
