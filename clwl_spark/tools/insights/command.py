@@ -53,7 +53,7 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     from clwl_spark.tools.assertions.intent import declared_standbys
     from clwl_spark.tools.diagnose.traffic import count_puts
     from clwl_spark.tools.insights.insights import find_insights
-    from clwl_spark.tools.repository.view import count_view_mismatches
+    from clwl_spark.tools.repository.objects import count_view_mismatches
 
     lake, snapshot_id = context.source, context.snapshot(options.snapshot, options.at)
     rule_set = context.rule_set()

@@ -19,13 +19,14 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.repository.knowledge import Knowledge
 from clwl_spark.tools.repository.model import Cluster
-from clwl_spark.tools.repository.view import GONE, OBJECT_TABLES, RepositoryView
+from clwl_spark.tools.repository.objects import OBJECT_TABLES
+from clwl_spark.tools.repository.view import GONE, RepositoryView
 
 MAX_TABLE_ROWS: Final = 40
 """The rows that a table shows; `--json` has all of them."""
 
 
-_TABLES: Final = {kind.value: table for table, kind, *_ in OBJECT_TABLES}
+_TABLES: Final = {objects.kind: objects.table for objects in OBJECT_TABLES}
 _ALWAYS_SHOWN: Final = (c.QTYPE, c.DEFBIND, c.CLROUTE)
 _BOOLEANS: Final = {"true": True, "false": False}
 

@@ -11,7 +11,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import open_network
 from clwl_spark.tools.insights.insights import Insights, find_insights
 from clwl_spark.tools.insights.screen import render_insights
-from clwl_spark.tools.repository.view import count_view_mismatches
+from clwl_spark.tools.repository.objects import count_view_mismatches
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
