@@ -10,6 +10,7 @@ from functools import cached_property
 from operator import itemgetter
 from typing import Final
 
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
@@ -22,10 +23,10 @@ from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import candidate_order
 from clwl_spark.rows import Row, sum_by
-from clwl_spark.snapshots.views import read_topology
+from clwl_spark.snapshots.qmgr_rows import is_displayed, is_owners_view
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, to_arrow
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.tables import QUEUE_MANAGERS, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import nullif
 from clwl_spark.tools.conform.match import (
@@ -40,7 +41,7 @@ from clwl_spark.tools.conform.match import (
 )
 from clwl_spark.tools.conform.names import OTHER_NAMES
 from clwl_spark.tools.conform.prediction import RUN, Prediction
-from clwl_spark.tools.shared.expected_shares import as_routes, clwlmruc_of_senders
+from clwl_spark.tools.shared.expected_shares import as_routes
 
 _KEY: Final = [c.QMGR, c.PUT_SEQ]
 _HANDLE = "handle"
@@ -190,6 +191,15 @@ class Plan:
         return bool(self.fitting(record, self.routes))
 
 
+def _read_clwlmruc(lake: Lake, snapshot_ids: set[str]) -> dict[tuple[str, str], int]:
+    """Return CLWLMRUC by (snapshot, queue manager), in one read because snapshots can be many."""
+    names = (c.SNAPSHOT_ID, c.OBSERVER, c.QMGR, c.CLWLMRUC)
+    rows = lake.in_memory(QUEUE_MANAGERS.name, c.SNAPSHOT_ID, sorted(snapshot_ids), names=names)
+    # A queue manager's own DISPLAY sorts last, so that it replaces the definition.
+    owned = sorted(rows.filter(is_owners_view(pc.field)).to_pylist(), key=is_displayed)
+    return {(row[c.SNAPSHOT_ID], row[c.QMGR]): row[c.CLWLMRUC] or DEFAULT_MRUC for row in owned}
+
+
 def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     """Read the plans of some counted records, by plan_id."""
     if not tally:
@@ -200,11 +210,7 @@ def read_plans(lake: Lake, tally: Sequence[Row]) -> dict[int, Plan]:
     candidates = lake.read_or_empty(ROUTE_CANDIDATES.name).join(ids, c.PLAN_ID, "left_semi")
 
     rows = to_arrow(plan_rows).to_pylist()
-    topology = read_topology(lake, sorted({row[c.SNAPSHOT_ID] for row in rows}))
-    limits = {
-        (snapshot_id, qmgr): limit
-        for snapshot_id, qmgr, limit in clwlmruc_of_senders(plan_rows, topology).collect()
-    }
+    limits = _read_clwlmruc(lake, {row[c.SNAPSHOT_ID] for row in rows})
     plans = {
         row[c.PLAN_ID]: Plan(row | {c.CLWLMRUC: limits.get((row[c.SNAPSHOT_ID], row[c.QMGR]))})
         for row in rows

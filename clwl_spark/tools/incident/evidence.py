@@ -14,18 +14,26 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED
-from clwl_spark.mq.vocabulary import DEFAULT_STATUS, STATUS_TIERS, Bind, ChannelType, PlanKind, Via
+from clwl_spark.mq.vocabulary import (
+    DEFAULT_STATUS,
+    STATUS_TIERS,
+    Bind,
+    ChannelType,
+    PlanKind,
+    QueueType,
+    Via,
+)
 from clwl_spark.routing.paths.channels import Link
 from clwl_spark.routing.paths.compare import FlowComparison
 from clwl_spark.routing.paths.model import Hop, Put
 from clwl_spark.routing.paths.put_plans import PutPlan, topic_string
-from clwl_spark.routing.planning.topic_strings import PATTERN, join_subscriptions
+from clwl_spark.routing.planning.topic_strings import topic_matches
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.diff import KEY, TABLE
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import column_tuples
-from clwl_spark.snapshots.views import TopologyFrames
 from clwl_spark.spark.conf import broadcast
-from clwl_spark.spark.frames import distinct_rows, frame_from_rows
+from clwl_spark.spark.frames import distinct_rows
 from clwl_spark.tables import (
     CHANNEL_STATUS,
     MESSAGES,
@@ -270,28 +278,22 @@ def _is_put_to_object(puts: PutFilter) -> Column:
 
 
 def down_channels(
-    lake: Lake, snapshot_id: str, senders: Iterable[tuple[str, str]]
+    snapshot: Snapshot, senders: Iterable[tuple[str, str]]
 ) -> dict[tuple[str, str], str]:
     """Return the status of those (qmgr, channel) CLUSSDRs that are down or backed up.
 
     Several channels with one name have their best status and their total backlog (SEMANTICS P40).
     """
     selected = set(senders)
-    qmgrs = sorted({qmgr for qmgr, _ in selected})
-    rows = (
-        lake.read_or_empty(CHANNEL_STATUS.name, c.SNAPSHOT_ID, [snapshot_id])
-        .where(F.col(c.CHLTYPE) == ChannelType.CLUSSDR.value)
-        .where(F.col(c.QMGR).isin(qmgrs))
-        .select(c.QMGR, c.CHANNEL, c.STATUS, c.BACKLOG)
-    )
+    statuses = snapshot.lookup(CHANNEL_STATUS, c.QMGR, {qmgr for qmgr, _ in selected})
+    rows = [status for status in statuses if status[c.CHLTYPE] == ChannelType.CLUSSDR]
     down = {}
-    for sender, channels in group_by(rows.collect(), itemgetter(c.QMGR, c.CHANNEL)).items():
+    for sender, channels in group_by(rows, itemgetter(c.QMGR, c.CHANNEL)).items():
         if sender in selected:
-            statuses = (channel[c.STATUS] or DEFAULT_STATUS for channel in channels)
             # The lowest tier is the best.
-            best = min(statuses, key=lambda status: (STATUS_TIERS[status], status))
+            tier, best = min((STATUS_TIERS[row[c.STATUS]], row[c.STATUS]) for row in channels)
             backlog = sum(channel[c.BACKLOG] or 0 for channel in channels)
-            if STATUS_TIERS[best] != UP or backlog:
+            if tier != UP or backlog:
                 down[sender] = best
     return down
 
@@ -413,7 +415,7 @@ class PathObjects:
 
 
 def objects_on_paths(
-    topology: TopologyFrames,
+    snapshots: Iterable[Snapshot],
     object_name: str,
     puts: Sequence[IncidentPut],
     flows: FlowComparison,
@@ -437,12 +439,7 @@ def objects_on_paths(
     subscriptions: frozenset[tuple[str, str]] = frozenset()
     strings = {string for hop in hops if (string := topic_string(hop.plan)) is not None}
     if strings and any(change[TABLE] == SUBSCRIPTIONS.name for change in changes):
-        subs = topology.subscriptions
-        patterns = subs.select(c.QMGR, c.SUB_NAME, F.col(c.TOPICSTR).alias(PATTERN), c.WSCHEMA)
-        rows = [(string,) for string in sorted(strings)]
-        published = frame_from_rows(subs.sparkSession, rows, f"{c.OBJECT_NAME} string")
-        matches = join_subscriptions(published, patterns.distinct(), ()).select(c.QMGR, c.SUB_NAME)
-        subscriptions = frozenset((qmgr, name) for qmgr, name in matches.distinct().collect())
+        subscriptions = frozenset(_matching_subscriptions(snapshots, strings))
     xmitqs = {link.xmitq for link in links}
     return PathObjects(
         qmgrs=frozenset({hop.place.qmgr for hop in hops} | {qmgr for qmgr, _ in routes}),
@@ -453,6 +450,17 @@ def objects_on_paths(
         ),
         subscriptions=subscriptions,
     )
+
+
+def _matching_subscriptions(
+    snapshots: Iterable[Snapshot], strings: Collection[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield the (queue manager, name) of the subscriptions that match any of the topic strings."""
+    columns = (c.TOPICSTR, c.WSCHEMA, c.QMGR, c.SUB_NAME)
+    rows = {row for snapshot in snapshots for row in snapshot.distinct(SUBSCRIPTIONS.name, columns)}
+    for (pattern, wschema), same in group_by(rows, itemgetter(0, 1)).items():
+        if any(topic_matches(pattern or "", wschema, string) for string in strings):
+            yield from ((qmgr, name) for _, _, qmgr, name in same)
 
 
 def candidate_routes(lake: Lake, shares: HostShares) -> set[tuple[str, str]]:
@@ -495,7 +503,7 @@ def _resolved_names(hop: Hop) -> Iterator[str]:
 
 
 def put_disabled_queue_types(
-    topology: TopologyFrames, snapshot_id: str, planned: Sequence[PutPlan]
+    snapshot: Snapshot, planned: Sequence[PutPlan]
 ) -> dict[tuple[str, str], str]:
     """Return the types of the queues that PUT(DISABLED) eliminates, by queue manager and name."""
     # PUT_ENABLED is the number of the rule that eliminates a put-disabled candidate.
@@ -505,13 +513,11 @@ def put_disabled_queue_types(
         for candidate in plan.candidates
         if candidate[c.ELIMINATED_BY] == PUT_ENABLED and candidate[c.KIND] != PlanKind.TOPIC.value
     }
-    if not disabled:
-        return {}
-    qmgrs, queues = zip(*disabled, strict=True)
-    is_named = F.col(c.QMGR).isin(*qmgrs) & F.col(c.QUEUE).isin(*queues)
-    rows = topology.queues.where((F.col(c.SNAPSHOT_ID) == snapshot_id) & is_named)
-    types = rows.select(c.QMGR, c.QUEUE, c.QTYPE).distinct().collect()
-    return {(row[c.QMGR], row[c.QUEUE]): row[c.QTYPE] for row in types}
+    names = {name for _, name in disabled}
+    # The host may be known only from another queue manager's view, so any observer's row counts.
+    columns = (c.QMGR, c.QUEUE, c.QTYPE)
+    rows = snapshot.distinct(QUEUES.name, columns, lambda col: is_in(col(c.QUEUE), names))
+    return {(qmgr, name): qtype or QueueType.QLOCAL.value for qmgr, name, qtype in rows}
 
 
 def enable_command(

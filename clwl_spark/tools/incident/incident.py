@@ -56,7 +56,7 @@ from clwl_spark.snapshots.catalog import (
     SnapshotRef,
     snapshot_catalog,
 )
-from clwl_spark.snapshots.snapshot import Snapshot, read_checked_topology
+from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import QUEUE_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import (
@@ -418,7 +418,7 @@ def investigate_incident(lake: Lake, question: IncidentQuestion, rules: RuleSet)
 
     # Find the changes that can be at fault, and what became of the messages.
     senders = {(put.qmgr, way.channel) for put in puts for way in put.ways if way.channel}
-    down = down_channels(inquiry.lake, inquiry.after, senders)
+    down = down_channels(inquiry.paths_after.network.snapshot, senders)
     waiting = waiting_by_channel(inquiry.lake, down, inquiry.selected, inquiry.span.last)
     history, changes_on_paths = inquiry.changes(puts, flows)
     lost = {(put.qmgr, put.object_name, way.dest_qmgr, way.channel) for put, way in lost_ways(puts)}
@@ -499,7 +499,9 @@ class _Investigation:
         )
         self.by_request = _counts_by_request(self.counts, self.selected)
         self.shares = shares_in_period(lake, self.by_request, self.span, self.selected.qmgr)
-        self.topology = read_checked_topology(lake, sorted({self.before, self.after}))
+        self.snapshots = (self.paths_before.network.snapshot, self.paths_after.network.snapshot)
+        for snapshot in self.snapshots:
+            snapshot.check()
 
     def traffic(self) -> dict[Put, float]:
         """Count the period's messages by put. A put without any counts as 1, to be checked too."""
@@ -513,15 +515,14 @@ class _Investigation:
         """Compare each put's routes from its own queue manager, and add who reads its queues."""
         before = _plans_of(self.paths_before, self.by_request)
         after = _plans_of(self.paths_after, self.by_request)
-        disabled_types = put_disabled_queue_types(self.topology, self.after, list(after.values()))
+        snapshot = self.paths_after.network.snapshot
+        disabled_types = put_disabled_queue_types(snapshot, list(after.values()))
 
         puts = []
         for request, counts in self.by_request.items():
             now = after[request]
             put = _compare_routes(request, before[request], now, counts, disabled_types, self.rules)
-            planned = PlannedPut(
-                self.paths_after.network.snapshot, now.plan, now.candidates, now.routes
-            )
+            planned = PlannedPut(snapshot, now.plan, now.candidates, now.routes)
             puts.append(replace(put, readers=readers_for_put(planned)))
         return puts
 
@@ -533,11 +534,11 @@ class _Investigation:
         routes = candidate_routes(self.lake, self.shares)
         # The objects are collected twice. The history needs their channels, and subscriptions are
         # matched only if the history changes one.
-        channels = objects_on_paths(self.topology, name, puts, flows, (), routes).channels
+        channels = objects_on_paths(self.snapshots, name, puts, flows, (), routes).channels
         # If there are too many snapshots to compare, those that have shares are kept first.
         preferred = {row.snapshot_id for row in self.shares.rows}
         history = change_history(self.lake, self.before, self.between, channels, preferred)
-        on_paths = objects_on_paths(self.topology, name, puts, flows, history.changes, routes)
+        on_paths = objects_on_paths(self.snapshots, name, puts, flows, history.changes, routes)
         return history, [change for change in history.changes if on_paths.concerns(change)]
 
     def choice_changes(self) -> list[IncidentChange]:

@@ -16,7 +16,6 @@ from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.snapshots.views import VIEWER, TopologyFrames, local_rows
 from clwl_spark.tables import MESSAGES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.weighted_puts import EVER
@@ -58,10 +57,3 @@ def as_routes(rows: Iterable[Row]) -> list[Route]:
     return [
         Route(row[c.DEST_QMGR], row[c.CHANNEL], row[c.IS_LOCAL], row[c.CLWLWGHT]) for row in rows
     ]
-
-
-def clwlmruc_of_senders(plans: DataFrame, topology: TopologyFrames) -> DataFrame:
-    """Return (snapshot_id, qmgr, clwlmruc) for each putting queue manager that is defined."""
-    senders = plans.select(c.SNAPSHOT_ID, F.col(c.QMGR).alias(VIEWER)).distinct()
-    qmgrs = local_rows(senders, topology.queue_managers, ())
-    return qmgrs.select(c.SNAPSHOT_ID, F.col(VIEWER).alias(c.QMGR), c.CLWLMRUC)

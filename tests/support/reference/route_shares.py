@@ -8,10 +8,10 @@ from pyspark.sql import functions as F
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
 from clwl_spark.mq.vocabulary import PlanKind, Reason
 from clwl_spark.rules.marking import ROUTE_ORDER, in_play
-from clwl_spark.snapshots.views import TOPOLOGY_DEFAULTS, TopologyFrames
+from clwl_spark.snapshots.views import TopologyFrames, with_clwlmruc
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import array_position
-from clwl_spark.tools.shared.expected_shares import SHARE, clwlmruc_of_senders
+from clwl_spark.tools.shared.expected_shares import SHARE
 
 _ROUTE: Final = (
     *ROUTE_ORDER,
@@ -45,11 +45,8 @@ def route_shares(plans: DataFrame, candidates: DataFrame, topology: TopologyFram
     choices = plans.withColumnRenamed(c.REASON, "plan_reason").withColumn(
         c.CHOICE, F.explode(F.sequence(F.lit(0), F.col("choices") - 1))
     )
-    with_routes = (
-        choices.join(listed, [c.PLAN_ID, c.CHOICE], "left")
-        .join(F.broadcast(clwlmruc_of_senders(plans, topology)), [c.SNAPSHOT_ID, c.QMGR], "left")
-        .fillna({c.CLWLMRUC: int(TOPOLOGY_DEFAULTS["queue_managers"][c.CLWLMRUC])})
-    )
+    with_limits = with_clwlmruc(choices, topology.queue_managers)
+    with_routes = with_limits.join(listed, [c.PLAN_ID, c.CHOICE], "left")
     # Turn each route and its share into a result. A choice without routes has a single result.
     shares = F.when(F.col("routes").isNotNull(), _shares_column(_choice_shape()))
     route_ends = F.transform(
