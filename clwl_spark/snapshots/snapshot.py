@@ -20,6 +20,7 @@ from clwl_spark.snapshots.caveats import Caveat, read_caveats
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.own_definitions import with_own_definitions
 from clwl_spark.snapshots.qmgr_rows import is_owners_view
+from clwl_spark.snapshots.row_finder import RowFinder
 from clwl_spark.snapshots.sharing_groups import GROUP_TABLES, Membership, SharingGroups
 from clwl_spark.snapshots.table_source import (
     TableSource,
@@ -403,9 +404,9 @@ class Snapshot(TableSource):
                 )
             return to_arrow(frame)
 
-        cells = pc.utf8_upper(rows[name]) if any_case else rows[name]
-        rows = rows.filter(pc.is_in(cells, pa.array(values, cells.type)))
-        if not has_observer:
+        finder = self.memo.get((table, name, any_case), lambda: RowFinder(rows, name, any_case))
+        rows = finder.find(values)
+        if not has_observer or not rows.num_rows:
             return rows
         if observer:
             return rows.filter(pc.equal(rows[c.OBSERVER], observer))

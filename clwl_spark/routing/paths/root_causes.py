@@ -3,10 +3,13 @@
 The result depends only on the snapshot, so every sender and every batch names the same cause.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from difflib import get_close_matches
+from functools import lru_cache
+from math import ceil
 from operator import itemgetter
+from typing import Final
 
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, QueueType
@@ -19,6 +22,9 @@ from clwl_spark.snapshots.sharing_groups import COPY, GROUP
 from clwl_spark.snapshots.snapshot import LEADS_TO
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
+
+_SIMILARITY: Final = 0.85
+"""The part of two names' characters that must match for one to be a misspelling of the other."""
 
 
 def at_root(network: Network, ending: Ending) -> Ending:
@@ -154,6 +160,27 @@ def similar_name(network: Network, qmgr: str, name: str) -> str:
     known |= network.defined
     if name in known:
         return ""
-    of_similar_length = [other for other in known if abs(len(other) - len(name)) <= 1]
-    matches = get_close_matches(name, of_similar_length, n=1, cutoff=0.85)
+    return closest_name(name, known)
+
+
+def closest_name(name: str, known: Iterable[str]) -> str:
+    """Return the most similar name that is at most one character longer or shorter, or ''."""
+    # difflib is too slow for thousands of names. A character that only one of two names has cannot
+    # match, so most can be ruled out by counting those.
+    length = len(name)
+    characters = _characters(name)
+    most_unmatched = ceil((1 - _SIMILARITY) * (2 * length + 1))
+    possible = [
+        other
+        for other in known
+        if abs(len(other) - length) <= 1
+        and (characters ^ _characters(other)).bit_count() <= most_unmatched
+    ]
+    matches = get_close_matches(name, possible, n=1, cutoff=_SIMILARITY)
     return matches[0] if matches else ""
+
+
+@lru_cache(maxsize=100_000)
+def _characters(name: str) -> int:
+    """Return the set of a name's characters, with one bit for each."""
+    return sum(1 << ord(character) for character in set(name))
