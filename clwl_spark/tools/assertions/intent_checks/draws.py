@@ -25,9 +25,9 @@ from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, Bind, ObjectType, Persisten
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Branch, Hop, Put
-from clwl_spark.routing.paths.network import open_network
 from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import columns as c
@@ -188,6 +188,8 @@ class Draws:
         self._rule_set = rule_set
         self._counts = counts
         self._returned_at = returned_at
+        # Snapshots that differ only in channel status share most of their plans.
+        self._snapshot_paths = SnapshotPaths(context.lake, rule_set)
         self.paths_of: Callable[[str], Paths] = cache(self._open_paths)
         self._visits = cache(self._find_visits)
         self._choices = cache(self._find_choices)
@@ -449,7 +451,7 @@ class Draws:
         return bool(loads and loads.is_competing(pool.hop.place))
 
     def _open_paths(self, snapshot_id: str) -> Paths:
-        paths = Paths(open_network(self._context.lake, snapshot_id), self._rule_set)
+        paths = self._snapshot_paths(snapshot_id)
         paths.explore(self.snapshots)  # One planning pass is much faster than one for each put.
         return paths
 
@@ -476,6 +478,8 @@ class Draws:
     @cached_property
     def traffic(self) -> HourlyPuts | None:
         """All puts of the period. Like the stored groups, they have no length or persistence."""
+        if not self._counts.groups:
+            return None
         context = self._context
         paths = self.paths_of(self._counts.groups[0].snapshot_id)
         traffic = hourly_puts(context.lake, paths, null_open_id=context.settings.null_open_id)

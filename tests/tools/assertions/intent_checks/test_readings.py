@@ -17,7 +17,7 @@ from tools.shared.loads.estates import tables_of
 import clwl_spark as cw
 from clwl_spark.errors import GateError
 
-pytestmark = pytest.mark.core
+pytestmark = pytest.mark.full
 
 DAY = datetime(2026, 12, 8, tzinfo=UTC)
 HOURS = range(8, 14)
@@ -33,7 +33,7 @@ HANDLES = {
     "GATE": None,
 }
 """The handles that take each estate's 60 puts an hour in turn. Only FREE does not bind on open."""
-OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL")
+OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL", "HOME")
 WEIGHTS = {
     "RANK": (95, 5),
     "SMALL": (95, 2),
@@ -74,6 +74,8 @@ IN_BOTH = {
     **expecting("unknown", share("TURN", ">= 40%"), limit("TURN", 6), saying="rotation"),
     **expecting("harm", share("RANK", "between 4% and 6%")[1:], share("SMALL", ">= 4%")[1:]),
     **expecting("harm", share("RIVAL")),
+    **expecting("ok", share("HOME"), limit("HOME", 31)),
+    **expecting("unknown", limit("HOME", 30), saying="rotation"),
     **expecting("ok", limit("RIVAL", 29)[:1]),
 }
 """The job and `assert` must agree on these."""
@@ -98,6 +100,7 @@ def estates():
             if name in ("TURN", "RESUME", "SLOW", "ENABLE") or (name, host) == ("RIVAL", "A"):
                 queues.append((f"{name}.{host}", f"{name}.R", name, {}))
         channels.append((f"{name}.APP", "FRONT" if name == "GATE" else name, {}))
+    queues = [(*row[:3], row[3] | {"clwluseq": "ANY"}) for row in queues]
     channels += [("GATE.GW", "FRONT", {}), ("GATE.GW", "GATE", {})]
     queues.append(("GATE.GW", "GATE.ANY", "FRONT", {"qtype": "QREMOTE"}))
     tables = tables_of(channels, queues)
@@ -124,11 +127,15 @@ def estates():
 def puts():
     rows = []
 
-    def put(name, per_hour, hours=HOURS, queues="Q", handles=(None,)):
+    def put(name, per_hour, hours=HOURS, queues="Q", handles=(None,), sender="APP"):
         for hour in hours:
             turns = islice(zip(cycle(queues), cycle(handles)), per_hour)
             for position, (queue, handle) in enumerate(turns):
-                row = {"qmgr": f"{name}.APP", "object_name": f"{name}.{queue}", "open_id": handle}
+                row = {
+                    "qmgr": f"{name}.{sender}",
+                    "object_name": f"{name}.{queue}",
+                    "open_id": handle,
+                }
                 row["object_qmgr"] = "GATE.ANY" if name == "GATE" else ""
                 row["recorded_route"] = (
                     f"SEEN.APP>SEEN.{'AB'[handle - 1]}" if name == "SEEN" else None
@@ -139,6 +146,7 @@ def puts():
         put(name, 60, handles=handles or [None])
     put("STAYS", 60, hours=[12], handles=[1])
     put("ODD", 61)
+    put("HOME", 61, sender="A")
     put("TURN", 18, range(24), "QR")
     put("RANK", 20, range(24))
     put("SMALL", 20, range(24))
@@ -170,6 +178,7 @@ def night(tmp_path_factory):
     return job, json.loads(alert.read_text()), {each["name"]: each for each in asserted}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("fact", "expected"), (IN_BOTH | IN_THE_JOB).items())
 def test_the_job_judges_an_assertion_by_all_readings(night, fact, expected):
     gates = night[0].to_json()["validate_outcomes"]["results"]
@@ -180,6 +189,7 @@ def test_the_job_judges_an_assertion_by_all_readings(night, fact, expected):
     assert (gate["verdict"] == "PASSED") == (expected[0] == "ok")
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("fact", "expected"), IN_BOTH.items())
 def test_assert_reaches_the_same_verdict(night, fact, expected):
     result = night[2][fact]
@@ -189,6 +199,7 @@ def test_assert_reaches_the_same_verdict(night, fact, expected):
     assert expected[1] in result["said"]
 
 
+@pytest.mark.core
 def test_a_broken_assertion_is_harm_and_its_facts_reach_the_alert(night):
     job, alert, _ = night
     assert job.verdict == alert["verdict"] == "harm"
