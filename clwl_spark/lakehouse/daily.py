@@ -148,6 +148,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,
+        volume_learning=summary.learning_senders,
         choice_changes=moves,
         unused_names=read_tolerance(context.lake).unmatched,
         # If --since cuts off some changes, nothing is recorded, so the next job reports them.

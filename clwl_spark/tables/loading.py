@@ -27,6 +27,7 @@ CONTINUES: Final = "continues"
 UNLOADED_AT: Final = "unloaded_at"
 NUMBERED: Final = "numbered"
 REWRITTEN: Final = "rewritten"
+SENDERS: Final = "senders"
 COPIES: Final = "copies"
 WHOLE: Final = "whole"
 SINCE: Final = "since"
@@ -72,6 +73,8 @@ class LoadProblem(StrEnum):
     AMBIGUOUS = "AMBIGUOUS"
     INHERITED = "INHERITED"
     EMPTY = "EMPTY"
+    MULTIPLIED = "MULTIPLIED"
+    LOST_COLUMN = "LOST_COLUMN"
 
 
 _RECORD_TIMES: Final = (
@@ -119,6 +122,12 @@ LOADS: Final = Table(
             "True if it is a Delta table that had lost or changed rows; null = false",
             optional=True,
         ),
+        text(
+            SENDERS,
+            "Internal: for a feed, each sender's puts by half hour and the columns that it fills, "
+            "as JSON",
+            optional=True,
+        ),
     ),
 )
 LOAD_PROBLEMS: Final = Table(
@@ -136,14 +145,19 @@ LOAD_PROBLEMS: Final = Table(
             "= loaded puts have other values now; MOVED = new puts may be corrected ones; GAP = "
             "rows may have been deleted before they were loaded; SKIPPED = rows that were taken "
             "for loaded puts may be new. INHERITED = `clwl upgrade` found a fault that it could "
-            "not repair. EMPTY = a feed's delivery has no puts for this time",
+            "not repair. EMPTY = a feed's delivery has no puts for this time. MULTIPLIED = nearly "
+            "all rows occur several times; LOST_COLUMN = a feed's puts lack a column that they had",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),
         text(LOAD_ID, "Load of its valid records; null = it has none"),
         text(c.QMGR, "Queue manager of its puts; blank = no single one"),
         Column(ROWS, "bigint", "Number of rejected or repeated records; 0 = the file is empty"),
-        text(c.REASON, "Most frequent reason for a rejection, or the file that is repeated"),
+        text(
+            c.REASON,
+            "Most frequent reason for a rejection, the file that is repeated, the factor of "
+            "multiplied rows, or the lost column",
+        ),
         text(REPEATS, "The earlier load, if the problem concerns one"),
         Column(SINCE, "timestamp", "Start of the period that is in doubt; null = unknown"),
         Column(UNTIL, "timestamp", "Its end, exclusive; null = unknown"),

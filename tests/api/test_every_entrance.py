@@ -45,7 +45,7 @@ TOPOLOGY_FIELDS = {"queues.put_inhibited": "locked"}
 PUT_LABELS = {
     "qmgr": ["qmgr", "Queue Manager"],
     "put_time": ["put_time", "Timestamp"],
-    "object_name": ["QueueName", "destination"],
+    "object_name": ["QueueName", "JMSDestination"],
     "object_qmgr": ["object_qmgr", "ObjectQMgrName"],
     "message_id": ["MsgId", "JMSMessageID"],
     "open_id": ["open_id", "Hobj"],

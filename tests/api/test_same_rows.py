@@ -59,10 +59,10 @@ def day_of_puts(time_form):
         rows.append(
             {
                 "Queue Manager": "APP",
-                "seq": str(number),
+                "PutSeq": str(number),
                 "Timestamp": TIME_FORMS[time_form](local),
                 "MsgId": Decimal(1000 + number),
-                "destination": "IN",
+                "Queue": "IN",
                 "ObjectQMgrName": target,
                 "Hobj": str(handle),
             }
@@ -166,6 +166,15 @@ def test_local_times_need_a_zone_and_the_clock_changes_are_read_as_in_a_file(spa
     for rows in (lake.table("messages"), cw.route(puts, lake.topology(), hops=0)):
         assert sorted(rows.toArrow()["put_time"].to_pylist()) == expected
     assert [row.kind for row in lake.table("load_problems").collect()] == ["AMBIGUOUS"]
+
+
+def test_route_neither_ignores_a_count_nor_merges_rows_that_differ(topology):
+    put = {"qmgr": "APP", "object_name": "IN", "put_time": "2026-07-14T12:00:00Z"}
+    messages = pd.DataFrame(put | {"message_id": "A-1", "msg_length": [10, 20, 20], "size": 5})
+    outcomes = cw.route(messages, topology, hops=0).where("error IS NULL")
+    assert sorted(row.msg_length for row in outcomes.collect()) == [10, 20]
+    with pytest.raises(cw.UsageError, match="size"):
+        cw.route(messages, topology, fields={"count": "size"})
 
 
 def test_a_put_with_an_id_counts_once_in_a_batch_without_numbers(topology):

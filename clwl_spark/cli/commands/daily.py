@@ -371,6 +371,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     from clwl_spark.cli.screen import daily as text
     from clwl_spark.cli.screen.terminal import Listing
     from clwl_spark.cli.screen.verdicts import doubt_lines, tolerated_lines, verdict_lines
+    from clwl_spark.errors import first_names
     from clwl_spark.tables.timestamps import format_timestamp
 
     yield from verdict_lines(result.assessment)
@@ -389,6 +390,11 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
         yield "Results before --since have changed too. Run without --since to check them."
     if result.puts.basis:
         yield result.puts.basis.text
+    if result.volume_learning:
+        yield (
+            f"The check of volumes is still learning: {first_names(result.volume_learning)} cannot "
+            "be compared with earlier days yet, so missing puts would go unnoticed."
+        )
     if result.outages:
         yield from text.outage_lines(result.outages.result)
         if result.outages.result.rows and times:

@@ -59,7 +59,7 @@ def load_records(
     """
     if records is None:
         return None, None
-    reading = replace(records.reading, is_daily=True)
+    reading = replace(records.reading, is_daily=True, equal_puts=context.settings.equal_puts)
     try:
         if records.frame is not None and records.feed:
             loaded = load_feed_frame(context.lake, records.frame, records.feed, reading)
@@ -82,6 +82,7 @@ def load_files(
     feed: FeedPeriod | None = None,
 ) -> LoadSummary:
     """Load what the lake does not have yet, and apply the events among it."""
+    reading = replace(reading, equal_puts=context.settings.equal_puts)
     if feed:
         summary = load_feed_files(context.lake, paths, feed, reading, context.progress)
     else:

@@ -37,6 +37,7 @@ class DailyResult:
         choice_changes: the changes that altered the choice of hosts, also those that were undone.
         failures: the messages that do not arrive, by fault; the new ones first.
         unused_names: the values of --accept that have matched no queue manager and no failure.
+        volume_learning: the senders with too few earlier days to show whether puts are missing.
     """
 
     ingest: IngestSummary | None
@@ -56,6 +57,7 @@ class DailyResult:
     choice_changes: Sequence[ChoiceChange] = ()
     failures: Sequence[Failure] = ()
     unused_names: Sequence[str] = ()
+    volume_learning: Sequence[str] = ()
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -105,6 +107,7 @@ class DailyResult:
             **{name: optional_json(step) for name, step in steps.items()},
             "new_warnings": [warning._asdict() for warning in self.new_warnings],
             "choice_changes": json_list(self.choice_changes),
+            "volume_learning": list(self.volume_learning),
             "omits_changes": self.omits_changes,
             "report": self.report and str(self.report),
         }

@@ -43,6 +43,7 @@ class Summary(NamedTuple):
     causes: QueryAnswer | None
     outages: QueryAnswer | None
     failures: Sequence[Failure]
+    learning_senders: Sequence[str] = ()
 
     @property
     def has_problems(self) -> bool:
@@ -86,7 +87,9 @@ def summarize(
             questions = ["causes", "outages"] if failed else ["outages"]
             answers = answer_from_account(inquiry, account, questions, _MAX_CAUSES)
     failures = list_failures(failed, account)
-    return Summary(account, answers.get("causes"), answers.get("outages"), failures)
+    delivery = FeedPeriod.of_load(changes.delivery)
+    learning = inquiry.learning_senders.get(delivery.feed if delivery else "", ())
+    return Summary(account, answers.get("causes"), answers.get("outages"), failures, learning)
 
 
 def _account_of_job(

@@ -16,6 +16,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.load.compare.changed_values import note_changed_values
+from clwl_spark.lakehouse.load.compare.multiplied import note_multiplied
 from clwl_spark.lakehouse.load.compare.overlap import skip_repeats
 from clwl_spark.lakehouse.load.compare.problems import FileVersion, Problems
 from clwl_spark.lakehouse.load.compare.unclear_puts import describe_unclear_puts
@@ -205,6 +206,7 @@ def _read_and_check(
     unclear = "" if options.keep_repeated else describe_unclear_puts(lake, usable)
     if unclear:
         raise NothingLoadedError(unclear)
+    note_multiplied(usable, options)
     versions += map(FileVersion.of, usable)
     kept_types = check_kept_columns(lake, usable, options)
     return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types, surveys)

@@ -69,6 +69,7 @@ class FileOptions:
         is_daily: the files are a nightly feed, so unusable ones are recorded if the load fails.
         replace: a feed's delivery is right even if it has fewer puts than the lake.
         kept: the fields of tables of puts to store with their messages.
+        equal_puts: the setting of that name.
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -82,6 +83,12 @@ class FileOptions:
     is_daily: bool = False
     replace: bool = False
     kept: Sequence[KeptColumn] = ()
+    equal_puts: int = 1
+
+    @property
+    def unmapped(self) -> list[str]:
+        """The columns that the user has stated to be empty."""
+        return [column for column, field in self.fields.items() if not field]
 
     @property
     def kept_types(self) -> dict[str, str]:
@@ -111,7 +118,7 @@ class Overlap(NamedTuple):
 
     Attributes:
         load_ids: the earlier loads that have them.
-        file: the name of those loads.
+        file: the name of those loads. For MULTIPLIED, it is the factor.
         first: the time of the first such put, in microseconds.
     """
 
@@ -168,7 +175,8 @@ class LoadFile:
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
         changed_rows: the new rows that a source table has in place of loaded ones.
-        doubts: its ambiguous local times, and what a source table's comparison could not settle.
+        doubts: its ambiguous local times, its multiplied rows, and what a source table's
+            comparison could not settle.
         is_rewritten: it is a source table that has lost or changed rows since its first load.
         is_blank: it has only white space.
         is_cut: its last record is incomplete.

@@ -58,7 +58,9 @@ def _expand_puts(series_rows: list[dict[str, str]], day: int) -> Iterator[dict[s
     for number, row in enumerate(series_rows, first_number):
         start = datetime.fromisoformat(row["start"]) + timedelta(days=day)
         first_puts.append({**row, c.PUT_TIME: start})
-        series.append(parse_series(number, row, to_epoch_micros(start)))
+        series.append(
+            parse_series(number, row, to_epoch_micros(start), {name: name for name in row})
+        )
 
     table = pa.Table.from_pylist(first_puts, MESSAGES.arrow(MESSAGES.names))
     for puts, _ in expand_series(table, series, ()):

@@ -1,7 +1,7 @@
 """The puts that an account is about, with what has been read about them so far."""
 
-from collections.abc import Hashable, Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
@@ -43,6 +43,7 @@ class Inquiry:
         known_counts: the period's counts, if the caller has read them.
         known_dispositions: their sums, if the caller has computed them.
         volume_doubts: the result of `check_volumes`, for all time; None = the stored one applies.
+        learning_senders: by feed, those that it could not compare yet; blank = the whole lake.
         known_coverage: the periods of the lake's sources, if the caller has read them.
     """
 
@@ -53,6 +54,7 @@ class Inquiry:
     known_dispositions: DispositionCounts | None = None
     volume_doubts: Sequence[Doubt] | None = None
     known_coverage: list[SourcePeriod] | None = None
+    learning_senders: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @property
     def lake(self) -> Lake:

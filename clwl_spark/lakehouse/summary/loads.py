@@ -3,7 +3,7 @@
 A *problem* is a row of `load_problems`. Its `rows` says how many records it concerns.
 """
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 from datetime import datetime, tzinfo
 from itertools import pairwise
@@ -35,31 +35,73 @@ from clwl_spark.tables.loading import (
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
-_SOURCE_TABLE_PROBLEMS: Final = (
-    LoadProblem.CHANGED,
-    LoadProblem.MOVED,
-    LoadProblem.GAP,
-    LoadProblem.SKIPPED,
+_REJECTIONS: Final = (
+    LoadProblem.INVALID,
+    LoadProblem.INCOMPLETE,
+    LoadProblem.UNUSABLE,
+    LoadProblem.FAILED,
+    LoadProblem.REPLACING,
 )
-_NOT_REJECTIONS: Final = (
-    LoadProblem.REPEATED,
-    LoadProblem.DROPPED,
-    LoadProblem.AMBIGUOUS,
-    LoadProblem.INHERITED,
-    *_SOURCE_TABLE_PROBLEMS,
-)
-"""The problems in which no record was rejected. Other finders report them."""
+_RESTATE: Final = "and run `clwl restate --from TIME`"
+_TABLE_TEXTS: Final = {
+    LoadProblem.CHANGED: (
+        "{table} now has other values for {puts}, and the lake has kept the first ones",
+        f"To use the new values, update those rows of the table messages, {_RESTATE}",
+    ),
+    LoadProblem.SKIPPED: (
+        (
+            "the load skipped {puts} of {table} as already loaded, but the rows around them "
+            "differ, so they may be other puts"
+        ),
+        (
+            "If they are, load them from a file with --keep-repeated. To avoid this doubt, name "
+            "the rows' key with --keep-columns, or load with --feed and --period"
+        ),
+    ),
+    LoadProblem.MOVED: (
+        "{puts} of {table} may count twice, if they are corrections of loaded puts",
+        (
+            f"If so, delete the earlier rows from the table messages, {_RESTATE}. If the table's "
+            "rows are never corrected, load it with --keep-repeated"
+        ),
+    ),
+    LoadProblem.GAP: (
+        "{table} may have deleted puts before they were loaded, and its old versions are gone",
+        "If puts are missing, load them from another source",
+    ),
+}
+"""No remedy suggests unloading a source table, because rows that it has deleted would be lost."""
+_INPUT_TEXTS: Final = {
+    LoadProblem.MULTIPLIED: (
+        DoubtKind.REPEATED_PUTS,
+        (
+            "nearly every row of {source} occurs {reason} times, or a multiple of that, so its "
+            "{puts} may be {reason} times too many"
+        ),
+        (
+            "If a faulty join has multiplied them, run `clwl unload {load_id}` and load the "
+            "corrected rows. If a column of yours tells them apart, name it with --keep-columns. "
+            "If your applications do make {reason} equal puts at a time, set equal_puts = "
+            "{reason}, and run `clwl unload {problem_id}`, which only dismisses this doubt"
+        ),
+    ),
+    LoadProblem.LOST_COLUMN: (
+        DoubtKind.LOST_COLUMN,
+        "{puts} of {source} have no {reason}, although all of their senders' previous puts had one",
+        (
+            "Check whether the field was renamed or emptied, and load the period again. If the "
+            "puts have no {reason} any more, load it with --map {reason}="
+        ),
+    ),
+}
 _DATAFRAME: Final = "DataFrame"
 
 
 def rejected_records(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each file or table with records that `load` could not use."""
-    problems = list(_problems(inquiry))
+    problems = _problems_of(inquiry, _REJECTIONS)
     valid_counts = _loaded_rows(inquiry, problems)
     for problem in problems:
-        # Repeated puts, changed source tables and ambiguous times have doubts of their own.
-        if problem[c.KIND] in _NOT_REJECTIONS:
-            continue
         # Only invalid records have a size. Nobody knows how much a cut or unusable file lacks.
         size = problem[ROWS] if problem[c.KIND] == LoadProblem.INVALID else None
         detail, remedy = _describe_rejection(problem, inquiry.context.zone)
@@ -119,6 +161,19 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
         itemgetter(c.KIND, CONTENT, c.REASON, SINCE, UNTIL),
     )
     yield from map(repeat_doubt, by_doubt.values())
+    yield from map(input_doubt, _problems_of(inquiry, [LoadProblem.MULTIPLIED]))
+
+
+def lost_columns(inquiry: Inquiry) -> Iterator[Doubt]:
+    """Yield a doubt for each column that a feed's puts had, and that a delivery lacks."""
+    return map(input_doubt, _problems_of(inquiry, [LoadProblem.LOST_COLUMN]))
+
+
+def input_doubt(problem: Row) -> Doubt:
+    """Build the doubt about an input whose rows are multiplied, or have lost a column."""
+    kind, detail, remedy = _INPUT_TEXTS[problem[c.KIND]]
+    values = {**problem, "source": _source(problem), "puts": counted(problem[ROWS], "put")}
+    return _doubt(kind, problem, detail.format(**values), remedy.format(**values), problem[ROWS])
 
 
 def repeat_doubt(problems: Sequence[Row]) -> Doubt:
@@ -153,7 +208,7 @@ def repeat_doubt(problems: Sequence[Row]) -> Doubt:
 
 def rewritten_tables(inquiry: Inquiry) -> Iterator[Doubt]:
     """Yield a doubt for each source table whose loaded rows were changed or deleted later."""
-    for problem in _problems_of(inquiry, _SOURCE_TABLE_PROBLEMS):
+    for problem in _problems_of(inquiry, _TABLE_TEXTS):
         kind = problem[c.KIND]
         detail, remedy = describe_table_problem(kind, problem[FILE], problem[ROWS])
         remedy += f". `clwl unload {problem[PROBLEM_ID]}` only dismisses this doubt"
@@ -196,50 +251,16 @@ def _first_change(lake: Lake, since: datetime, until: datetime) -> datetime | No
 
 
 def describe_table_problem(kind: LoadProblem, table: str, count: int) -> tuple[str, str]:
-    """Return the description and the remedy for a problem with `count` puts of a source table.
-
-    No remedy suggests unloading the table, because rows that it has since deleted would be lost.
-    """
-    puts = counted(count, "put")
-    restate = "and run `clwl restate --from TIME`"
-    if kind == LoadProblem.CHANGED:
-        return (
-            f"{table} now has other values for {puts}, and the lake has kept the first ones",
-            f"To use the new values, update those rows of the table messages, {restate}",
-        )
-    if kind == LoadProblem.SKIPPED:
-        return (
-            (
-                f"the load skipped {puts} of {table} as already loaded, but the rows around them "
-                "differ, so they may be other puts"
-            ),
-            (
-                "If they are, load them from a file with --keep-repeated. To avoid this doubt, "
-                "name the rows' key with --keep-columns, or load with --feed and --period"
-            ),
-        )
-    if kind == LoadProblem.MOVED:
-        return (
-            f"{puts} of {table} may count twice, if they are corrections of loaded puts",
-            (
-                f"If so, delete the earlier rows from the table messages, {restate}. If the "
-                "table's rows are never corrected, load it with --keep-repeated"
-            ),
-        )
-    # The remaining kind is GAP.
-    return (
-        f"{table} may have deleted puts before they were loaded, and its old versions are gone",
-        "If puts are missing, load them from another source",
-    )
+    """Return the description and the remedy for a problem with `count` puts of a source table."""
+    detail, remedy = _TABLE_TEXTS[kind]
+    return detail.format(table=table, puts=counted(count, "put")), remedy
 
 
-def _problems_of(inquiry: Inquiry, kinds: Container[LoadProblem]) -> Iterator[Row]:
-    return (problem for problem in _problems(inquiry) if problem[c.KIND] in kinds)
-
-
-def _problems(inquiry: Inquiry) -> Iterator[Row]:
-    """Yield the rows of `load_problems` that concern some records of the period."""
-    for problem in inquiry.lake.in_memory(LOAD_PROBLEMS.name).to_pylist():
+def _problems_of(inquiry: Inquiry, kinds: Iterable[LoadProblem]) -> list[Row]:
+    """Return the rows of `load_problems` of some kinds that concern records of the period."""
+    problems = []
+    names = list(map(str, kinds))
+    for problem in inquiry.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, names).to_pylist():
         span = TimeSpan(problem[SINCE], problem[UNTIL])
         # A problem from before the lake's first put has no period, which makes `span` false. It
         # would overlap every nightly job, so it is reported only if the inquiry has no period
@@ -247,7 +268,8 @@ def _problems(inquiry: Inquiry) -> Iterator[Row]:
         is_in_period = span.overlaps(inquiry.span) if span else not inquiry.span
         # A problem with 0 rows is an empty file, which lacks no records.
         if problem[ROWS] and is_in_period:
-            yield problem
+            problems.append(problem)
+    return problems
 
 
 def _source(problem: Row) -> str:

@@ -2,40 +2,47 @@
 
 The comparison needs weeks of counts. So only jobs make it, and other readers use its stored result.
 
+Each feed is compared with itself, so that another feed of the same sender cannot hide its loss. The
+whole lake is compared too, for the puts without a feed and for a feed that has stopped.
+
 In this module an integer `day` or `hour` is counted from 1970 in the lake's time zone, as in
 `volumes`.
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
-from functools import partial
 from typing import Final
 
+import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.counts.reading import paths_of
 from clwl_spark.lakehouse.counts.stored import stored_counts
-from clwl_spark.lakehouse.coverage.feeds import given_up_days
+from clwl_spark.lakehouse.coverage.feeds import feed_loads, given_up_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
+from clwl_spark.lakehouse.load.loaded.feed_senders import read_feed_volume
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.volumes import (
+    ALL_SENDERS,
     HISTORY_DAYS,
     HOURS,
     WEEK,
     PutsByHour,
     Shortfall,
     VolumeRule,
+    find_learning,
     find_shortfalls,
     has_stopped,
 )
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -50,6 +57,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import PATH_ID, STEP, WEIGHT
 from clwl_spark.tables.days import from_local, local_sql, to_local
+from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.runs import NEWEST_PUT_TIME
 from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
@@ -59,6 +67,24 @@ _EPOCH: Final = date(1970, 1, 1)
 _STARTED_AT: Final = "started_at"
 _LIVE_FEED: Final = timedelta(days=2)
 """A feed is live if its puts are routed within this time. Otherwise it is a backfill."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Source:
+    """The puts of one feed, or of the whole lake if `feed` is blank.
+
+    Attributes:
+        loaded_until: as for `find_shortfalls`.
+    """
+
+    feed: str
+    senders: Mapping[str, PutsByHour]
+    rule: VolumeRule
+    loaded_until: Mapping[str, int]
+
+    @property
+    def subject(self) -> str:
+        return self.feed and FEED_LABEL + self.feed
 
 
 def missing_puts(inquiry: Inquiry) -> list[Doubt]:
@@ -103,45 +129,41 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
         expects_puts: the caller is the daily job. Other lakes need not have a feed at all.
     """
     lake = inquiry.whole_lake
-    settings = inquiry.context.settings
-    # Files in memory have no earlier weeks to compare with.
-    if lake.memory is not None:
-        return inquiry
+    zone = inquiry.context.zone
     # A share of 0 turns the check off.
-    if not settings.volume_min_share:
+    if not inquiry.context.settings.volume_min_share:
         return replace(inquiry, volume_doubts=())
-    newest_run = _run_of_newest_put(lake)
-    if newest_run is None:
+    # Files in memory have no earlier weeks to compare with.
+    newest_run = lake.memory is None and _run_of_newest_put(lake)
+    if not newest_run:
         return inquiry
-    doubts = _volume_doubts(inquiry, newest_run, expects_puts=expects_puts)
-    return inquiry if doubts is None else replace(inquiry, volume_doubts=doubts)
 
-
-def _volume_doubts(inquiry: Inquiry, newest_run: Row, *, expects_puts: bool) -> list[Doubt] | None:
-    """Find the doubts about missing puts and a stopped feed; None if no volumes can be read."""
     stored = of_kind(inquiry.stored_doubts, *_KINDS)
     feed_stop_times = [doubt.since for doubt in of_kind(stored, DoubtKind.FEED_STOPPED)]
     # The check must cover the period, the newest put and any stored stop of the feed.
     times_to_check = (inquiry.span.since, newest_run[NEWEST_PUT_TIME], *feed_stop_times)
-    zone = inquiry.context.zone
     first_day = _first_day_to_check(min(filter(None, times_to_check)), stored, zone)
     # The weeks before that are read too, to compare with.
-    puts_by_sender = _read_volumes(inquiry.whole_lake, first_day - HISTORY_DAYS - 1)
-    if not puts_by_sender:
-        return None
+    history_start = _midnight(first_day - HISTORY_DAYS - 1, zone)
+    senders = _read_volumes(lake, history_start)
+    if not senders:
+        return inquiry
+    feeds = list(_read_feeds(inquiry, history_start))
+    whole = _Source("", senders, _rule_of_lake(inquiry), _waiting_senders(feeds, senders))
 
     # Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh.
     start = _midnight(first_day, zone)
     doubts = [doubt for doubt in stored if doubt.since and doubt.since < start]
-    known_until = _reported_until(doubts, zone)
-    shortfalls = _shortfalls_of_expected(inquiry, puts_by_sender, first_day, known_until)
-    doubts += [_shortfall_doubt(shortfall, puts_by_sender, zone) for shortfall in shortfalls]
+    learning = {}
+    # The whole lake comes last, so that it reports only what no feed has.
+    for source in (*feeds, whole):
+        doubts += _new_doubts(inquiry, source, first_day, doubts)
+        learning[source.feed] = _learning_senders(inquiry, source)
     # A stop that a job has stored shows that this lake has a feed, whoever the caller is.
-    if expects_puts or feed_stop_times:
-        now = _expected_feed_time(inquiry.whole_lake, newest_run)
-        if has_stopped(puts_by_sender, _hour(now, zone), _rule_of_lake(inquiry)):
-            doubts.append(_stop_doubt(puts_by_sender, zone))
-    return doubts
+    is_expected = expects_puts or feed_stop_times
+    if is_expected and has_stopped(senders, _hour(_feed_time(lake, newest_run), zone), whole.rule):
+        doubts.append(_stop_doubt(senders, zone))
+    return replace(inquiry, volume_doubts=doubts, learning_senders=learning)
 
 
 def _first_day_to_check(start: datetime, stored: Sequence[Doubt], zone: tzinfo) -> int:
@@ -156,40 +178,99 @@ def _first_day_to_check(start: datetime, stored: Sequence[Doubt], zone: tzinfo) 
     return max(_hour(checked_from, zone) // HOURS, 0)
 
 
-def _shortfalls_of_expected(
-    inquiry: Inquiry,
-    senders: Mapping[str, PutsByHour],
-    first_day: int,
-    known_until: Mapping[str, int],
-) -> list[Shortfall]:
-    """Return the times with too few puts from `first_day` on, for the senders that should put.
+def _new_doubts(
+    inquiry: Inquiry, source: _Source, first_day: int, known: Sequence[Doubt]
+) -> list[Doubt]:
+    """Return the doubts about a source from `first_day` on that the `known` ones do not cover.
 
-    Retired senders and those of the setting `volume_ignored_senders` are left out. `known_until`
-    has the hour up to which each sender's missing puts are reported already.
+    Retired senders and those of the setting `volume_ignored_senders` are left out.
     """
-    settings = inquiry.context.settings
-    rule = _rule_of_lake(inquiry)
-    find = partial(find_shortfalls, senders, first_day * HOURS, rule, known_until=known_until)
-    shortfalls = find()
-    if not shortfalls:  # A healthy night need not read the snapshot.
-        return []
-    # Search again without the senders that need not put, because one shortfall can name several.
-    expected = _current_qmgrs(inquiry.whole_lake) - set(settings.volume_ignored_senders)
-    ignored = senders.keys() - expected
-    return find(ignored=ignored) if ignored else shortfalls
+    zone = inquiry.context.zone
+    ignored = set(inquiry.context.settings.volume_ignored_senders)
+    ignored |= source.senders.keys() - _current_qmgrs(inquiry.whole_lake)
+    # Each sender's latest end comes last, so no hour is reported twice.
+    ends = sorted(
+        (doubt.qmgr, _hour(doubt.until, zone))
+        for doubt in known
+        if doubt.until and doubt.subject == source.subject
+    )
+    shortfalls = find_shortfalls(
+        source.senders,
+        first_day * HOURS,
+        source.rule,
+        ignored=ignored,
+        known_until=dict(ends),
+        loaded_until=source.loaded_until,
+    )
+    found = (_shortfall_doubt(shortfall, source, zone) for shortfall in shortfalls)
+    return [doubt for doubt in found if not _is_covered(doubt, known)]
+
+
+def _is_covered(doubt: Doubt, known: Iterable[Doubt]) -> bool:
+    """Return whether a doubt about the whole lake repeats one about a feed, or the reverse."""
+    return any(
+        (other.kind, other.qmgr) == (doubt.kind, doubt.qmgr)
+        and bool(other.subject) != bool(doubt.subject)
+        and doubt.span & other.span == doubt.span
+        for other in known
+    )
+
+
+def _learning_senders(inquiry: Inquiry, source: _Source) -> list[str]:
+    """Return the senders whose last day in the period has nothing to be compared with yet."""
+    end = inquiry.span.until or datetime.now(UTC) + _LIVE_FEED
+    last_hour = min(
+        _newest_hour(source.senders), _hour(end - timedelta.resolution, inquiry.context.zone)
+    )
+    names = find_learning(source.senders, last_hour // HOURS, source.rule)
+    return other_than(names, *inquiry.context.settings.volume_ignored_senders)
+
+
+def _read_feeds(inquiry: Inquiry, since: datetime) -> Iterator[_Source]:
+    """Yield each feed that has puts since some time. A day that it has not delivered is quiet."""
+    zone = inquiry.context.zone
+    for feed, loads in sorted(feed_loads(inquiry.whole_lake).items()):
+        volume = read_feed_volume(loads, since, zone)
+        if volume.puts and volume.delivered:
+            settings = with_stored_schedule(inquiry.context, feed).settings
+            rule = volume_rule(settings, volume.undelivered_days(zone))
+            # An export that breaks off has few puts, but its period says how far it should reach.
+            # The empty days after that are holes of the feed.
+            end_of_day = (_newest_hour(volume.puts) // HOURS + 1) * HOURS
+            end = min(to_local(volume.delivered.end - 1, zone) // HOUR + 1, end_of_day)
+            yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end})
+
+
+def _waiting_senders(feeds: Iterable[_Source], senders: Mapping[str, PutsByHour]) -> dict[str, int]:
+    """Return the hour up to which the senders are loaded whose feed is at most a day behind.
+
+    Feeds have their own jobs, and the first one of a night must not miss the others' puts.
+    """
+    newest = _newest_hour(senders)
+    ends: dict[str, int] = {}
+    for feed in sorted(feeds, key=lambda feed: -feed.loaded_until[ALL_SENDERS]):
+        end = feed.loaded_until[ALL_SENDERS]
+        days = range(end // HOURS, newest // HOURS + 1)
+        if end <= newest and len(days) - feed.rule.count_quiet_days(end, newest + 1) <= 1:
+            ends |= dict.fromkeys(feed.senders, end)
+    return ends
+
+
+def _newest_hour(senders: Mapping[str, PutsByHour]) -> int:
+    return max(map(max, senders.values()))
 
 
 @dataclass(frozen=True, slots=True)
 class _QuietDays:
-    """The days since 1970 that the setting `volume_quiet_days` lists by date or by weekday."""
+    """The days since 1970 that the setting `volume_quiet_days` lists, and the `undelivered`."""
 
     settings: Settings
-
-    def __bool__(self) -> bool:
-        return bool(self.settings.volume_quiet_days)
+    undelivered: Container[int]
 
     def __contains__(self, day: object) -> bool:
-        return isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
+        return day in self.undelivered or (
+            isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
+        )
 
 
 def _rule_of_lake(inquiry: Inquiry) -> VolumeRule:
@@ -200,7 +281,7 @@ def _rule_of_lake(inquiry: Inquiry) -> VolumeRule:
     return volume_rule(context.settings.model_copy(update={"volume_quiet_days": quiet_days}))
 
 
-def volume_rule(settings: Settings) -> VolumeRule:
+def volume_rule(settings: Settings, undelivered: Container[int] = ()) -> VolumeRule:
     """Convert the settings to whole hours, and to days since 1970."""
     hour = timedelta(hours=1)
     return VolumeRule(
@@ -208,7 +289,7 @@ def volume_rule(settings: Settings) -> VolumeRule:
         min_puts=settings.volume_min_puts,
         delay_hours=settings.feed_delay // hour,
         max_silence_hours=settings.feed_max_silence // hour,
-        quiet_days=_QuietDays(settings),
+        quiet_days=_QuietDays(settings, undelivered),
     )
 
 
@@ -224,12 +305,6 @@ def _midnight(day: int, zone: tzinfo) -> datetime:
     return _start_of(day * HOURS, zone)
 
 
-def _reported_until(doubts: Sequence[Doubt], zone: tzinfo) -> dict[str, int]:
-    """Return, by sender, the hour at which its last doubt ends, so no hour is reported twice."""
-    ends = sorted((doubt.until, doubt.qmgr) for doubt in doubts if doubt.until)
-    return {qmgr: _hour(until, zone) for until, qmgr in ends}
-
-
 def _run_of_newest_put(lake: Lake) -> Row | None:
     """Return the first run that routed the lake's newest put; None if no run has put times.
 
@@ -242,15 +317,15 @@ def _run_of_newest_put(lake: Lake) -> Row | None:
     return max(credible or in_order, key=lambda run: run[NEWEST_PUT_TIME], default=None)
 
 
-def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
-    """Return the number of puts from a day on, as {sender: {hour: puts}}.
+def _read_volumes(lake: Lake, since: datetime) -> Mapping[str, PutsByHour]:
+    """Return the number of puts from a time on, as {sender: {hour: puts}}.
 
     The result is empty if the stored counts are missing or out of date.
     """
     # One put with a wrong clock must not make the days up to it look missing.
     zone = lake_zone(lake)
     end = _midnight(_hour(datetime.now(UTC) + _LIVE_FEED, zone) // HOURS, zone)
-    period = lake.during(TimeSpan(_midnight(first_day, zone), end))
+    period = lake.during(TimeSpan(since, end))
     stored = stored_counts(period)
     # `outdated` has the put times whose results have changed since they were counted.
     if stored is None or stored.outdated:
@@ -271,14 +346,12 @@ def _read_volumes(lake: Lake, first_day: int) -> Mapping[str, PutsByHour]:
 def _current_qmgrs(lake: Lake) -> set[str]:
     """Return the queue managers of the newest snapshot. The others have been retired."""
     newest = [ref.snapshot_id for ref in snapshot_catalog(lake).refs[-1:]]
-    return {
-        qmgr
-        for table in (QUEUE_MANAGERS, CLUSTER_CHANNELS)
-        for qmgr in lake.in_memory(table.name, c.SNAPSHOT_ID, newest)[c.QMGR].to_pylist()
-    }
+    tables = (QUEUE_MANAGERS, CLUSTER_CHANNELS)
+    names = (lake.in_memory(table.name, c.SNAPSHOT_ID, newest)[c.QMGR] for table in tables)
+    return set().union(*map(pa.ChunkedArray.to_pylist, names))
 
 
-def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
+def _feed_time(lake: Lake, newest_run: Row) -> datetime:
     """Return the time up to which the lake should have received puts.
 
     For a live feed that is now. In a backfill of old data, it is the latest time that is shown by a
@@ -288,9 +361,9 @@ def _expected_feed_time(lake: Lake, newest_run: Row) -> datetime:
     routed_at = newest_run[_STARTED_AT]
     if routed_at - newest_put < _LIVE_FEED:
         return datetime.now(UTC)
-    snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at).to_pylist()
-    times = [newest_put, *_stated_times(lake, [row[c.SNAPSHOT_ID] for row in snapshots])]
-    for snapshot in snapshots:
+    snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at)
+    times = [newest_put, *_stated_times(lake, snapshots[c.SNAPSHOT_ID].to_pylist())]
+    for snapshot in snapshots.to_pylist():
         start = snapshot[c.VALID_FROM]
         if start and start < routed_at:
             times.append(start)
@@ -311,31 +384,30 @@ def _stated_times(lake: Lake, snapshot_ids: Sequence[str]) -> list[datetime]:
     return list(filter(None, times))
 
 
-def _shortfall_doubt(
-    shortfall: Shortfall, senders: Mapping[str, PutsByHour], zone: tzinfo
-) -> Doubt:
+def _shortfall_doubt(shortfall: Shortfall, source: _Source, zone: tzinfo) -> Doubt:
     # A shortfall without senders was found only in the sum of them all.
-    names = shortfall.senders or sorted(senders)
+    names = shortfall.senders or sorted(source.senders)
     since = _start_of(shortfall.since, zone).astimezone(zone)
     until = _start_of(shortfall.until, zone).astimezone(zone)
     end = f"{until:%R}" if until.date() == since.date() else f"{until:%A %F %R}"
     count = f"only {shortfall.puts:,}" if shortfall.puts else "none"
     return Doubt(
         DoubtKind.MISSING_PUTS,
-        f"the lake has {count} of the usual {shortfall.usual:,} puts of {first_names(names)} "
-        f"from {since:%A %F %R} to {end} {zone}",
+        f"{source.subject or 'the lake'} has {count} of the usual {shortfall.usual:,} puts of "
+        f"{first_names(names)} from {since:%A %F %R} to {end} {zone}",
         "Load the missing records. If there are none, use the setting volume_quiet_days or "
         "volume_ignored_senders",
         since.astimezone(UTC),
         until.astimezone(UTC),
         qmgr=names[0] if len(names) == 1 else "",
+        subject=source.subject,
         size=shortfall.usual - shortfall.puts,
     )
 
 
 def _stop_doubt(senders: Mapping[str, PutsByHour], zone: tzinfo) -> Doubt:
     """Build the doubt that the feed has stopped. It starts at the midnight after the last put."""
-    newest_hour = max(max(by_hour) for by_hour in senders.values())
+    newest_hour = _newest_hour(senders)
     last_seen = format_timestamp(_start_of(newest_hour + 1, zone), "seconds")
     return Doubt(
         DoubtKind.FEED_STOPPED,

@@ -57,6 +57,7 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.REJECTED_PUTS: rejections.rejected_puts,
     DoubtKind.REJECTED_RECORDS: loads.rejected_records,
     DoubtKind.REPEATED_PUTS: loads.repeated_puts,
+    DoubtKind.LOST_COLUMN: loads.lost_columns,
     DoubtKind.REWRITTEN_TABLE: loads.rewritten_tables,
     DoubtKind.FEED_GAP: partial(holes.needed_holes, kind=DoubtKind.FEED_GAP),
     DoubtKind.FEED_STOPPED: missing_puts.stopped_feed,

@@ -11,6 +11,7 @@ These terms are used below:
 - The *usual* puts of a period are those of the same hours in a typical earlier week.
 - A *lag* is the number of hours back to the period that is compared, such as 168 for last week.
 - A sender's *leeway* is the number of hours by which its puts may come early or late.
+- `newest` is the last hour that has been loaded. By default, it is that of the newest put of all.
 - `due` is the hour before which all usual puts should have been made and loaded.
 - A *quiet day* is one, such as a holiday, on which the settings expect no puts.
 
@@ -27,7 +28,7 @@ from itertools import accumulate, chain, groupby, pairwise
 from statistics import median_low
 from typing import Final, NamedTuple
 
-from clwl_spark.rows import without_empty
+from clwl_spark.rows import group_by, without_empty
 
 HISTORY_DAYS: Final = 35
 """More than a month, so that a month-end sender is not taken for a new one."""
@@ -50,6 +51,8 @@ _LATE_BATCH_HOURS: Final = 2
 _LONG_WEEKEND_HOURS: Final = 3 * HOURS
 _SMALL_SENDER_FACTOR: Final = 5
 """Below this multiple of `min_puts`, counts vary too much for anything but silence to matter."""
+_FAR: Final = 10**9
+"""More hours than lie between any two times. It stands for a put that does not exist."""
 _LATE_SHARE: Final = 0.05
 """Hours of the day that have at most this share of all puts count as having none."""
 
@@ -108,57 +111,64 @@ def find_shortfalls(
     *,
     ignored: Collection[str] = (),
     known_until: Mapping[str, int] | None = None,
+    loaded_until: Mapping[str, int] | None = None,
 ) -> list[Shortfall]:
-    """Return the periods with too few puts, from the hour `since` up to the newest put of all.
+    """Return the periods with too few puts, from the hour `since` up to the `newest` hour.
 
     Args:
         senders: each sender's puts by hour, including the earlier weeks to compare with.
         ignored: the senders that are not expected to put.
         known_until: by sender, the hour up to which its shortfalls are known already, and are not
             looked for again. The entry for `ALL_SENDERS` applies to every sender.
+        loaded_until: in the same way, the end of the `newest` hour, where a feed's period shows it.
     """
     total = _sum_of(senders)
-    if not total.hours:
-        return []
-    known_until = known_until or {}
-    since = max(since, known_until.get(ALL_SENDERS, since))
+    known = {ALL_SENDERS: since, **(known_until or {})}
+    since = max(since, known[ALL_SENDERS])
+    ends = {ALL_SENDERS: total.last_before(_FAR) + 1, **(loaded_until or {})}
 
     shortfalls: list[Shortfall] = []
-    for name, by_hour in sorted(senders.items()):
-        if by_hour:
-            first_hour = max(since, known_until.get(name, since))
-            shortfalls += _Sender(_Puts(by_hour), total, rule).shortfalls((name,), first_hour)
+    for name, by_hour in sorted(without_empty(senders).items()):
+        sender = _Sender(_Puts(by_hour), total, rule)
+        newest = ends.get(name, ends[ALL_SENDERS]) - 1
+        shortfalls += sender.shortfalls((name,), max(since, known.get(name, since)), newest)
     # Senders that are each too small to be missed can still show together that a day is missing.
-    for shortfall in _Sender(total, total, rule).shortfalls((), since):
+    for shortfall in _Sender(total, total, rule).shortfalls((), since, ends[ALL_SENDERS] - 1):
         is_reported = any(
             shortfall.since < other.until and other.since < shortfall.until for other in shortfalls
         )
-        is_missing_day = not shortfall.puts and total.silent_hours_around(shortfall.since) >= HOURS
-        if is_missing_day and not is_reported:
+        silence_end = min(total.first_from(shortfall.since), ends[ALL_SENDERS])
+        is_missing_day = silence_end - total.last_before(shortfall.since) > HOURS
+        if is_missing_day and not (shortfall.puts or is_reported):
             shortfalls.append(shortfall)
 
     expected = [shortfall for shortfall in shortfalls if set(shortfall.senders).isdisjoint(ignored)]
     return _merge_common_silences(expected, total)
 
 
+def find_learning(senders: Mapping[str, PutsByHour], day: int, rule: VolumeRule) -> list[str]:
+    """Return the senders with puts on a day that has too few earlier days to be compared with."""
+    total = _sum_of(senders)
+    return sorted(
+        name
+        for name, by_hour in senders.items()
+        if _Sender(_Puts(by_hour), total, rule).is_learning(day)
+    )
+
+
 def has_stopped(senders: Mapping[str, PutsByHour], now: int, rule: VolumeRule) -> bool:
     """Return whether the feed has stopped: a whole day's puts are overdue at the hour `now`."""
     total = _sum_of(senders)
-    if not total.hours:
-        return False
-    all_senders = _Sender(total, total, rule)
-    newest = total.hours[-1]
+    newest = total.last_before(_FAR)
     # These are the whole days after the newest put that should have been loaded by now.
-    for day in range(newest // HOURS + 1, (now - rule.delay_hours) // HOURS):
-        usual = all_senders.usual_puts_on(day)
-        # `usual` is None if the earlier weeks show no pattern, and 0 if no puts are expected that
-        # day.
-        if usual is not None and usual >= rule.min_puts:
-            return True
-        # A small or irregular feed is overdue only after a long silence.
-        if usual != 0 and now - newest > rule.max_silence_hours:
-            return True
-    return False
+    days = range(newest // HOURS + 1, (now - rule.delay_hours) // HOURS)
+    # A small or irregular feed is overdue only after a long silence.
+    is_long = now - newest > rule.max_silence_hours
+    # `usual` is None if the earlier weeks show no pattern, and 0 if no puts are expected that day.
+    return bool(total.hours) and any(
+        (usual or 0) >= rule.min_puts or (usual != 0 and is_long)
+        for usual in map(_Sender(total, total, rule).usual_puts_on, days)
+    )
 
 
 class _Puts:
@@ -167,7 +177,8 @@ class _Puts:
     def __init__(self, by_hour: PutsByHour) -> None:
         self.by_hour = by_hour
         self.hours = sorted(by_hour)
-        self._running_totals = [0, *accumulate(by_hour[hour] for hour in self.hours)]
+        self._bounded_hours = [-_FAR, *self.hours, _FAR]
+        self._running_totals = [0, *accumulate(map(self.at, self.hours))]
 
     def at(self, hour: int) -> int:
         return self.by_hour.get(hour, 0)
@@ -180,33 +191,22 @@ class _Puts:
     def hours_between(self, since: int, until: int) -> list[int]:
         return self.hours[bisect_left(self.hours, since) : bisect_left(self.hours, until)]
 
-    def first_from(self, hour: int) -> int | None:
-        """Return the first hour with puts from `hour` on; None if there is none."""
-        index = bisect_left(self.hours, hour)
-        return self.hours[index] if index < len(self.hours) else None
+    def first_from(self, hour: int) -> int:
+        """Return the first hour with puts from `hour` on; _FAR if there is none."""
+        return self._bounded_hours[bisect_left(self.hours, hour) + 1]
 
-    def last_before(self, hour: int) -> int | None:
-        """Return the last hour with puts before `hour`; None if there is none."""
-        index = bisect_left(self.hours, hour)
-        return self.hours[index - 1] if index else None
+    def last_before(self, hour: int) -> int:
+        """Return the last hour with puts before `hour`; -_FAR if there is none."""
+        return self._bounded_hours[bisect_left(self.hours, hour)]
 
     def distance_to_put(self, hour: int) -> int:
         """Return how many hours the nearest hour with puts is away."""
-        neighbours = (self.last_before(hour), self.first_from(hour))
-        return min(abs(other - hour) for other in neighbours if other is not None)
-
-    def silent_hours_around(self, hour: int) -> int:
-        """Return the length of the silence that an hour is in; 0 if it has no start or no end."""
-        before = self.last_before(hour)
-        after = self.first_from(hour)
-        if before is None or after is None or after == hour:
-            return 0
-        return after - before - 1
+        return min(hour - self.last_before(hour), self.first_from(hour) - hour)
 
     def share_at(self, hours_of_day: Collection[int]) -> float:
         """Return the share of all puts that were made at these hours of the day."""
         puts = sum(puts for hour, puts in self.by_hour.items() if hour % HOURS in hours_of_day)
-        return puts / self._running_totals[-1]
+        return puts / max(self._running_totals[-1], 1)
 
 
 class _LowDay(NamedTuple):
@@ -226,20 +226,21 @@ class _Sender:
         self.rule = rule
         self._leeways: dict[int, int | None] = {}
 
-    def shortfalls(self, names: tuple[str, ...], since: int) -> Iterator[Shortfall]:
+    def shortfalls(self, names: tuple[str, ...], since: int, newest: int) -> Iterator[Shortfall]:
         """Yield the periods from the hour `since` on in which this sender has too few puts.
 
         Hours that lack puts are joined into one period, unless an hour between them has any puts.
         `names` only labels the result.
         """
-        due = self._due_before()
+        due = self._due_before(newest)
         # An earlier start finds a shortfall that only ends in the period.
-        usual_by_hour = self._low_hours(since - HOURS, due) | self._silent_hours(since - HOURS, due)
+        usual_by_hour = self._low_hours(since - HOURS, due, newest)
+        usual_by_hour |= self._silent_hours(since - HOURS, due)
         suspicious = sorted(hour for hour in usual_by_hour if hour >= since)
         for hours in self._stretches(suspicious):
             first = hours[0]
             until = hours[-1] + 1
-            usual = sum(usual_by_hour[hour] for hour in hours)
+            usual = sum(map(usual_by_hour.__getitem__, hours))
             yield Shortfall(names, first, until, self.puts.between(first, until), usual)
 
     def _stretches(self, hours: Iterable[int]) -> list[list[int]]:
@@ -251,6 +252,12 @@ class _Sender:
             stretches[-1].append(hour)
         return stretches
 
+    def is_learning(self, day: int) -> bool:
+        """Return whether the sender has puts on a day, but nothing to compare them with."""
+        start = day * HOURS
+        has_puts = self.puts.between(start, start + HOURS) > 0
+        return has_puts and self._usual_lag(start, start + HOURS) is None
+
     def usual_puts_on(self, day: int) -> int | None:
         """Return the usual puts of a day; None if the earlier days show no pattern."""
         if day in self.rule.quiet_days:
@@ -261,13 +268,12 @@ class _Sender:
             return None
         return self.puts.between(start - lag, start - lag + HOURS)
 
-    def _due_before(self) -> int:
+    def _due_before(self, newest: int) -> int:
         """Return the hour before which the usual puts should have been made and loaded.
 
-        If the newest put is at the usual end of the day, the day counts as completely loaded.
+        If the `newest` hour is at the usual end of the day, the day counts as completely loaded.
         Otherwise more puts may be on their way, so the last hours are not due yet.
         """
-        newest = self.total.hours[-1]
         rest_of_day = range(newest % HOURS + 1, HOURS)
         next_hours = [(newest + 1 + later) % HOURS for later in range(_MIN_LEEWAY)]
         # The day is over if this sender hardly ever puts in the next few hours of the day, and all
@@ -305,18 +311,14 @@ class _Sender:
         # Nothing is expected after a longer silence, such as the years after a wrong clock.
         end = min(next_put, last_put + _HISTORY_HOURS)
         silence = range(max(last_put + 1, since), end)
-        # So short a pause is within every sender's leeway.
-        if len(silence) <= _MIN_LEEWAY:
-            return {}
         usual = without_empty({hour: self._usual_puts_at(hour) for hour in silence})
         # Count the silent hours that usually have puts. A sender's holiday may begin at another
         # midnight than the lake's, so each one excuses any 24 of them.
         unexcused = len(usual) - HOURS * self.rule.count_quiet_days(last_put + 1, next_put)
-        if unexcused <= _MIN_LEEWAY or sum(usual.values()) < self.rule.min_puts:
-            return {}
+        # So short a pause is within every sender's leeway.
+        is_long = unexcused > _MIN_LEEWAY and sum(usual.values()) >= self.rule.min_puts
         # A sender without a schedule has no leeway, and none of its silences is unusual.
-        leeway = self._leeway(last_put // HOURS + 1)
-        is_unusual = leeway is not None and unexcused > leeway
+        is_unusual = is_long and unexcused > (self._leeway(last_put // HOURS + 1) or _FAR)
         return usual if is_unusual else {}
 
     def _usual_puts_at(self, hour: int) -> int:
@@ -324,12 +326,12 @@ class _Sender:
         lags = self._weekly_lags(hour, hour + 1)
         return median_low(self.puts.at(hour - lag) for lag in lags) if lags else 0
 
-    def _low_hours(self, since: int, due: int) -> dict[int, int]:
+    def _low_hours(self, since: int, due: int, newest: int) -> dict[int, int]:
         """Find the 24-hour periods with far too few puts, and return {hour: usual puts} of them.
 
         Each period is trimmed to run from its first hour with too few puts to its last.
         """
-        starts = self._suspicious_starts(since, due)
+        starts = self._suspicious_starts(since, due, newest)
         low_days = filter(None, (self._low_day(start, due) for start in starts))
 
         # Neighbouring periods show the same shortfall. The one that lacks the most describes it.
@@ -352,37 +354,24 @@ class _Sender:
         low = [hour for hour in hours if self.puts.at(hour) < self.rule.min_share * usual[hour]]
         return {hour: usual[hour] for hour in range(low[0], low[-1] + 1)}
 
-    def _suspicious_starts(self, since: int, due: int) -> Iterator[int]:
+    def _suspicious_starts(self, since: int, due: int, newest: int) -> Iterator[int]:
         """Yield the first hour of each 24-hour period that may have too few puts.
 
         This is a cheap filter for `_low_day`. It skips the periods that have enough puts even
         compared with the sender's busiest days.
         """
         active_days = {hour // HOURS for hour in self.puts.hours}
-        # Any 24 hours lie within two calendar days, so no usual volume exceeds this.
-        peak = max(self.puts.between(day * HOURS, (day + 2) * HOURS) for day in active_days)
-        if peak < self.rule.min_puts:
-            return
-        surely_enough = self.rule.min_share * peak
-        for start in self._checkable_starts(active_days, since, due):
-            if self.puts.between(start, start + HOURS) < surely_enough:
-                yield start
-
-    def _checkable_starts(self, active_days: set[int], since: int, due: int) -> Iterator[int]:
-        """Yield the first hour of each 24-hour period that is worth checking for too few puts.
-
-        It starts between `since` and `due`, and within HISTORY_DAYS of one of the `active_days`, on
-        which this sender has puts.
-        """
-        last_start = self.total.hours[-1] + 1 - HOURS
+        # Any 24 hours lie within two calendar days, so no usual volume exceeds the greatest.
+        pairs = (self.puts.between(day * HOURS, (day + 2) * HOURS) for day in active_days)
+        surely_enough = self.rule.min_share * max(pairs, default=0)
         # Puts can be expected only on the days whose history has some.
-        days_with_history = {day + later for day in active_days for later in range(HISTORY_DAYS)}
-        for day in days_with_history:
+        for day in {day + later for day in active_days for later in range(HISTORY_DAYS)}:
             midnight = day * HOURS
             for start in range(max(midnight, since), min(midnight + HOURS, due)):
-                # A period that extends past the newest put may be only partly loaded. It is checked
-                # only if it is a calendar day.
-                if start <= last_start or start == midnight:
+                # A period that extends past the newest hour may be only partly loaded. It is
+                # checked only if it is a calendar day.
+                is_loaded = start + HOURS <= newest + 1 or start == midnight
+                if is_loaded and self.puts.between(start, start + HOURS) < surely_enough:
                     yield start
 
     def _low_day(self, start: int, due: int) -> _LowDay | None:
@@ -397,11 +386,9 @@ class _Sender:
             return None
         puts = self.puts.between(start, end)
         usual = self.puts.between(start - lag, due_end - lag)
-        if not self.rule.is_too_few(puts, usual):
-            return None
-        leeway = self._leeway(start // HOURS)
-        # A sender that keeps no schedule cannot be late.
-        if leeway is None:
+        # A sender that keeps no schedule has no leeway, and cannot be late.
+        leeway = self.rule.is_too_few(puts, usual) and self._leeway(start // HOURS)
+        if not leeway:
             return None
 
         # The puts may only have moved to the hours next to the period.
@@ -460,15 +447,11 @@ class _Sender:
         history_start = since // HOURS * HOURS - _HISTORY_HOURS
         first = self.puts.first_from(history_start)
         last = self.puts.last_before(since)
-        # Less than a day of activity shows no pattern.
-        if first is None or last is None or last - first < HOURS:
-            return []
         # A sender whose history starts days after the others' may be a monthly job.
-        first_of_any_sender = self.total.first_from(history_start) or 0
-        has_joined_late = first - first_of_any_sender > _LONG_WEEKEND_HOURS
-        if has_joined_late and _may_be_monthly_run(
-            active_hours=last - first, silent_hours=since - last
-        ):
+        has_joined_late = first - self.total.first_from(history_start) > _LONG_WEEKEND_HOURS
+        may_be_monthly = has_joined_late and _may_be_monthly_run(last - first, since - last)
+        # Less than a day of activity shows no pattern.
+        if last - first < HOURS or may_be_monthly:
             return []
 
         # The days before it joined say nothing, and a silence that goes on must not become usual.
@@ -477,7 +460,7 @@ class _Sender:
             lag
             for lag in lags
             if joined_at <= since - lag <= last
-            if not self.rule.count_quiet_days(since - lag, until - lag)
+            and not self.rule.count_quiet_days(since - lag, until - lag)
         ]
         return usable if len(usable) >= _MIN_SAMPLES else []
 
@@ -526,10 +509,9 @@ def _may_be_monthly_run(active_hours: int, silent_hours: int) -> bool:
     Its silence is then no surprise. `active_hours` is the time from its first put in the history to
     its last, and `silent_hours` the time since then.
     """
-    if active_hours < _WEEK_HOURS:
-        return True
     # Soon after the end of a longer run, the history still has the previous month's.
-    return active_hours < 2 * _WEEK_HOURS and silent_hours > _LONG_WEEKEND_HOURS
+    is_after_longer_run = active_hours < 2 * _WEEK_HOURS and silent_hours > _LONG_WEEKEND_HOURS
+    return active_hours < _WEEK_HOURS or is_after_longer_run
 
 
 def _sum_of(senders: Mapping[str, PutsByHour]) -> _Puts:
@@ -544,19 +526,16 @@ def _merge_common_silences(shortfalls: Collection[Shortfall], total: _Puts) -> l
 
     A missing file is then reported once, and not for each of its senders.
     """
-    separate = []
-    # A silence is identified by the last hour before it in which anybody put.
-    by_last_put: dict[int | None, list[Shortfall]] = {}
-    for shortfall in shortfalls:
-        if total.between(shortfall.since, shortfall.until):
-            separate.append(shortfall)
-        else:
-            by_last_put.setdefault(total.last_before(shortfall.since), []).append(shortfall)
 
-    merged = map(_as_one_silence, by_last_put.values())
-    return sorted([*separate, *merged], key=lambda shortfall: (shortfall.since, shortfall.senders))
+    def place(shortfall: Shortfall) -> Shortfall | int:
+        # A silence is identified by the last hour before it in which anybody put.
+        has_puts = total.between(shortfall.since, shortfall.until)
+        return shortfall if has_puts else total.last_before(shortfall.since)
+
+    merged = map(_merge, group_by(shortfalls, place).values())
+    return sorted(merged, key=lambda shortfall: (shortfall.since, shortfall.senders))
 
 
-def _as_one_silence(parts: Collection[Shortfall]) -> Shortfall:
-    senders, starts, ends, _puts, usual = zip(*parts, strict=True)
-    return Shortfall(tuple(chain(*senders)), min(starts), max(ends), puts=0, usual=sum(usual))
+def _merge(parts: Collection[Shortfall]) -> Shortfall:
+    senders, starts, ends, puts, usual = zip(*parts, strict=True)
+    return Shortfall(tuple(chain(*senders)), min(starts), max(ends), sum(puts), sum(usual))

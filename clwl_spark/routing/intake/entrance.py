@@ -37,7 +37,7 @@ from clwl_spark.tables.normalize import spellings
 from clwl_spark.tables.normalize.by_spark import unpadded
 from clwl_spark.tables.puts.by_spark import are_instants, may_be_quoted, parse_iso_times, unquoted
 from clwl_spark.tables.puts.cells import NO_ZONE, ReadOptions, convert_fields, is_handle_field
-from clwl_spark.tables.puts.contents import FieldContents
+from clwl_spark.tables.puts.contents import FieldContents, suggestion_text
 from clwl_spark.tables.puts.mapping import (
     COLUMNS,
     COUNT,
@@ -48,6 +48,7 @@ from clwl_spark.tables.puts.mapping import (
     is_topic_field,
     map_fields,
     suggested_column,
+    vague_fields,
 )
 from clwl_spark.tables.puts.values import NULL_WORDS, is_mqi_name
 from clwl_spark.tables.require import wrong_columns
@@ -95,7 +96,7 @@ def accept_messages(
     unchecked: FieldMapping = {}
     if isinstance(messages, pd.DataFrame):
         rows = arrow_from_pandas(messages)
-        mapping = FieldContents(names, rows).mapping(stated)
+        mapping = _map_by_content(FieldContents(names, rows), stated)
         conversion = _conversion(rows, mapping, options, has_later_times=has_later_times)
         frame, converted = _from_arrow(spark, rows, conversion)
     else:
@@ -155,6 +156,14 @@ def require_columns(present: Collection[str]) -> None:
         raise MissingColumnsError(MESSAGES.name, missing, {}, remedy)
 
 
+def _map_by_content(contents: FieldContents, stated: FieldMapping) -> FieldMapping:
+    mapping = contents.mapping(stated)
+    for column, field in contents.suggestions(mapping, stated).items():
+        why = suggestion_text(column, field)
+        structlog.get_logger().warning("column not used", column=field, why=why)
+    return mapping
+
+
 def _map_spark_fields(
     messages: DataFrame, stated: FieldMapping, *, may_read: bool
 ) -> tuple[FieldMapping, pa.Table, FieldMapping]:
@@ -168,6 +177,7 @@ def _map_spark_fields(
     names = messages.columns
     may_read = may_read and not messages.isStreaming
     mapping = map_fields(names, stated, fits)
+    unclear |= vague_fields(names, mapping, stated)
     # Spark checks these two under our own names, and a date is needed only next to a text.
     questions = {
         column: field
@@ -181,9 +191,10 @@ def _map_spark_fields(
         calls = _fields_of_calls(messages, other_than(names, *known))
     known += calls
     rows = messages.select(*map(quoted_column, known))
-    if may_read and known and (questions or calls or not has_typed_times):
+    needs_sample = questions or calls or stated.get(PUT_DATE) or not has_typed_times
+    if may_read and known and needs_sample:
         sample = to_arrow(rows.limit(_SAMPLE_ROWS))
-        mapping = FieldContents(known, sample).mapping(stated)
+        mapping = _map_by_content(FieldContents(known, sample), stated)
         time_fields = [mapping[column] for column in (c.PUT_TIME, PUT_DATE) if column in mapping]
         examples = timestamp_examples(rows, sample, time_fields)
         return mapping, pa.concat_tables([sample, *examples]), {}
@@ -225,7 +236,7 @@ def _read_by_row(unchecked: FieldMapping, types: Mapping[str, str]) -> Iterator[
         elif is_text and column == spellings.OPERATION:
             if column not in map(str.lower, types):
                 yield quoted_column(field).alias(POSSIBLE_CALL)
-        elif column in (c.PUT_SEQ, c.OPEN_ID, c.GROUP_ID):
+        elif column in (c.PUT_SEQ, c.OPEN_ID, c.GROUP_ID, c.MSG_LENGTH):
             why = f"to use it, pass fields={{{column!r}: {field!r}}}, or else {{{column!r}: ''}}"
             structlog.get_logger().warning("column not used", column=field, why=why)
 

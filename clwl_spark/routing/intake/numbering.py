@@ -1,8 +1,8 @@
 """Order and number a user's puts, and find the rows that are copies of one put.
 
-A *copy* has the sender, message ID, object, object queue manager and time of another row. An ID
-with more than two times there belongs to an application that never resets it. It identifies
-nothing, so its rows are separate puts, like rows without an ID. Loads use the same rule.
+A *copy* has the sender, message ID, object, object queue manager, time and PROPERTIES of another
+row. An ID with more than two times there belongs to an application that never resets it. It
+identifies nothing, so its rows are separate puts, like rows without an ID. Loads use the same rule.
 
 Source: CONTRACT, "Messages and outcomes".
 """
@@ -23,10 +23,16 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.by_spark import parse_identifier, unpadded
 from clwl_spark.tables.portable import VARIANT_TYPES
 from clwl_spark.tables.require import to_timestamps
+from clwl_spark.tables.routing import KEPT_VALUES
 
 LAST_PUT_SEQ: Final = "clwl_last_put_seq"
 MOST_TIMES: Final = 2
 """The most put times that a message ID can have, and still identify its puts."""
+PROPERTIES: Final = (
+    c.OBJECT_TYPE, c.BIND, c.OPEN_ID, c.GROUP_ID, c.LOGICAL_ORDER, c.VIA, c.PERSISTENT,
+    c.MSG_LENGTH, c.SCOPE, c.APPLICATION, KEPT_VALUES,
+)  # fmt: skip
+"""Two rows of one input that differ in any of these are two puts, whatever their IDs are."""
 _NESTED_TYPES: Final = (ArrayType, MapType, StructType, UserDefinedType, *VARIANT_TYPES)
 _LAST_SENDER: Final = "clwl_last_sender"
 
@@ -113,6 +119,8 @@ def _is_copy(messages: DataFrame, sender: Column, in_order: WindowSpec) -> Colum
     ids = F.col(c.MESSAGE_ID) if is_binary else parse_identifier(c.MESSAGE_ID)
     names = among((c.OBJECT_NAME, c.OBJECT_QMGR), types)
     keys = [ids, *(unpadded(F.coalesce(F.col(name).cast("string"), F.lit(""))) for name in names)]
-    equal = (key == F.lag(key).over(in_order) for key in (F.col(c.PUT_TIME), *keys))
+    equal = [key == F.lag(key).over(in_order) for key in (F.col(c.PUT_TIME), *keys)]
+    properties = (sort_key(field) for field in messages.schema if field.name.lower() in PROPERTIES)
+    equal += [cells.eqNullSafe(F.lag(cells).over(in_order)) for cells in properties]
     is_identified = has_id(ids) & (count_times(Window.partitionBy(sender, *keys)) <= MOST_TIMES)
     return F.coalesce(reduce(and_, equal) & is_identified, F.lit(False))

@@ -88,6 +88,7 @@ class ConvertedRows:
     Attributes:
         rows: columns of `messages`; put_seq is null where the file does not give it.
         usable: which rows are valid.
+        fields: column -> the user's field, which the reasons and remarks name.
         reasons: row index -> why it is not.
         remarks: by a key that is the same for the same kind of remark.
         other_calls: the rows that record a call other than a put. They are not usable.
@@ -98,12 +99,17 @@ class ConvertedRows:
 
     rows: pa.Table
     usable: Mask
+    fields: Mapping[str, str]
     reasons: dict[int, str] = field(default_factory=dict)
     remarks: dict[str, Remark] = field(default_factory=dict)
     other_calls: Mask | None = None
     closes: Mask | None = None
     unreadable: dict[str, pa.Array] = field(default_factory=dict)
     later_times: pa.Array | None = None
+
+    def name_of(self, column: str) -> str:
+        """Return the user's name for a column, or ours if no field supplies it."""
+        return self.fields.get(column, column)
 
     def reject(self, where: pa.Array, why: str | Callable[[int], str]) -> None:
         """Mark the input rows where the mask is true as invalid. A row keeps its first reason."""
@@ -144,9 +150,10 @@ def convert_to_messages(
     # also makes an MQPUT1 NOT_FIXED, and clears its open_id.
     columns = normalize(columns)
     for name in (c.OBJECT_NAME, c.OBJECT_QMGR, c.QMGR):
-        result.reject(invalid_values(name, columns), partial(_explain_invalid_name, name, columns))
+        explain = partial(_explain_invalid_name, name, result.name_of(name), columns)
+        result.reject(invalid_values(name, columns), explain)
     for name in (c.QMGR, c.PUT_TIME, c.OBJECT_NAME):
-        result.reject(columns[name].is_null(), f"{name} is empty")
+        result.reject(columns[name].is_null(), f"{result.name_of(name)} is empty")
     result.rows = pa.table(columns, schema=_SCHEMA)
     return result
 
@@ -156,7 +163,7 @@ def convert_fields(
 ) -> tuple[dict[str, pa.Array], ConvertedRows]:
     """Parse some fields, and return the typed columns of `messages` with what was found."""
     cells = {name: decode_cells(rows[field].combine_chunks()) for name, field in fields.items()}
-    result = ConvertedRows(_SCHEMA.empty_table(), usable=np.ones(rows.num_rows, dtype=np.bool_))
+    result = ConvertedRows(_SCHEMA.empty_table(), np.ones(rows.num_rows, dtype=np.bool_), fields)
     columns = {column.name: pa.nulls(rows.num_rows, column.type) for column in _SCHEMA}
 
     if OPERATION in cells:
@@ -227,8 +234,8 @@ def _keep_puts(operations: pa.Array, result: ConvertedRows) -> pa.Array:
     result.reject(
         calls.is_null(),
         lambda row: (
-            f"operation {_quote(texts, row)} is not an MQI call. If every row is a put, use "
-            "--map operation="
+            f"{result.name_of(OPERATION)} {_quote(texts, row)} is not an MQI call. If every row is "
+            "a put, use --map operation="
         ),
     )
     is_put = _to_numpy_mask(pc.is_in(calls, pa.array(values.PUTS)))
@@ -281,7 +288,8 @@ def _convert_and_check(name: str, cells: pa.Array, result: ConvertedRows) -> pa.
     result.unreadable[name] = is_invalid
 
     def why(row: int) -> str:
-        return f"{name} {_quote(texts, row)} {_explain_invalid_value(name, texts[row].as_py())}"
+        problem = _explain_invalid_value(name, texts[row].as_py())
+        return f"{result.name_of(name)} {_quote(texts, row)} {problem}"
 
     if name in _NOT_FOR_ROUTING:
         result.remark(
@@ -339,7 +347,9 @@ def _reject_unread_times(
     result: ConvertedRows,
 ) -> None:
     texts = clean_cells(cells_as_text(times))
+    name = result.name_of(c.PUT_TIME)
     if dates is not None:
+        name = f"{result.name_of(PUT_DATE)} with {name}"
         texts = pc.binary_join_element_wise(cells_as_text(dates).fill_null(""), texts, " ")
     result.unreadable[c.PUT_TIME] = pc.and_(is_unread, texts.is_valid())
     if not clock.zone:
@@ -347,12 +357,12 @@ def _reject_unread_times(
         in_utc = replace(clock, zone=ZoneInfo("UTC")).read(times, dates)
         result.reject(
             pc.and_(is_unread, in_utc.is_valid()),
-            lambda row: f"put_time {_quote(texts, row)} {NO_ZONE}",
+            lambda row: f"{name} {_quote(texts, row)} {NO_ZONE}",
         )
     result.reject(
         result.unreadable[c.PUT_TIME],
         lambda row: (
-            f"put_time {_quote(texts, row)} is not a recognized timestamp: write it like "
+            f"{name} {_quote(texts, row)} is not a recognized timestamp: write it like "
             "2026-09-14T08:00:00Z, or use --time-format"
         ),
     )
@@ -377,8 +387,8 @@ def _parse_destinations(
             TOPIC_STRING,
             pc.and_(names.is_valid(), topics.is_valid()),
             lambda row: (
-                f"topic {_quote(topics, row)} is ignored because the row also has an object name. "
-                "If the row is a publication, leave its object name empty"
+                f"{result.name_of(TOPIC_STRING)} {_quote(topics, row)} is ignored because the row "
+                "also has an object name. If the row is a publication, leave its object name empty"
             ),
         )
         has_only_topic = pc.and_(names.is_null(), topics.is_valid())
@@ -408,7 +418,7 @@ def _clean_object_qmgrs(texts: pa.Array, result: ConvertedRows) -> pa.Array:
         c.OBJECT_QMGR,
         is_null,
         lambda row: (
-            f"the object queue manager name (object_qmgr) {_quote(names, row)} is read as empty, "
+            f"{result.name_of(c.OBJECT_QMGR)} {_quote(names, row)} is read as empty, "
             "because it looks like a placeholder for a missing value. The put is loaded "
             "without a target queue manager"
         ),
@@ -423,15 +433,17 @@ def _clean_names(texts: pa.Array, *, is_topic: bool = False) -> pa.Array:
     return texts if clean is distinct else clean.take(pc.index_in(texts, distinct))
 
 
-def _explain_invalid_name(column: str, columns: Mapping[str, pa.Array], row: int) -> str:
+def _explain_invalid_name(
+    column: str, field: str, columns: Mapping[str, pa.Array], row: int
+) -> str:
     name = columns[column][row].as_py()
     quoted = _quote(columns[column], row)
     # A JMS URI that fits its row has been replaced by the name in it, so this one does not fit.
     if column == c.OBJECT_NAME and re.match(jms.URI, name):
-        return f"{quoted} contradicts the row's object_type or object_qmgr"
+        return f"{field} {quoted} contradicts the row's object type or object queue manager"
     if len(name) > TOPIC_LENGTH and columns[c.OBJECT_TYPE][row].as_py() == ObjectType.TOPIC:
-        return f"the topic string is longer than {TOPIC_LENGTH:,} characters"
-    return f"{column} {quoted} {_NAME_RULE}"
+        return f"the topic string in {field} is longer than {TOPIC_LENGTH:,} characters"
+    return f"{field} {quoted} {_NAME_RULE}"
 
 
 def _quote(texts: pa.Array, row: int) -> str:

@@ -7,7 +7,7 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.errors import InputError
+from clwl_spark.errors import InputError, UsageError
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -20,9 +20,11 @@ from clwl_spark.tables.puts.mapping import (
     map_fields,
     rival_fields,
     suggested_column,
+    vague_fields,
 )
 from clwl_spark.tables.puts.timestamps import DATE_AND_TIME, DAY_FRACTION, TIME_OF_DAY
 from clwl_spark.tables.puts.values import (
+    PUTS,
     are_calls,
     cells_as_text,
     cells_matching,
@@ -30,6 +32,7 @@ from clwl_spark.tables.puts.values import (
     decode_cells,
     first_with_values,
     is_mqi_name,
+    parse_mqi_call,
 )
 
 _SAMPLE: Final = 1_000
@@ -37,8 +40,15 @@ _SLICE: Final = 1 << 16
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR, TOPIC_STRING)
 
 
-class RivalFieldsError(InputError):
-    """Two fields with different values could be the same column."""
+class UnclearFieldError(InputError):
+    """The user must state which field is a column, because the puts depend on it."""
+
+
+def suggestion_text(column: str, field: str) -> str:
+    return (
+        f"the field {field} is not used, because its name is vague. If it is the column {column}, "
+        f"use --map '{column}={field}'. If not, --map '{column}=' ends this warning"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +81,9 @@ class FieldContents:
         """Choose the input field for each column of `messages`, by --map, name and content.
 
         Raises:
-            RivalFieldsError: two fields with different values could be the same column.
+            UnclearFieldError: two fields could be the same column, or a vague name could be one
+                that decides which puts there are.
+            UsageError: a field that the user has mapped cannot be used.
         """
         chosen = map_fields(self.fields, user_mapping, self.fits)
         unused = other_than(self.fields, *chosen.values())
@@ -83,13 +95,63 @@ class FieldContents:
         is_open = OPERATION not in {*chosen, *user_mapping}
         if is_open and (call_field := next(filter(self._starts_with_call, unused), "")):
             chosen[OPERATION] = call_field
+        for column, field in vague_fields(self.fields, chosen, user_mapping):
+            if self._has_mq_words(column, field):
+                chosen.setdefault(column, field)
+
+        for column, field in self.suggestions(chosen, user_mapping).items():
+            self._require_no_decision(column, field)
+        if user_mapping.get(PUT_DATE) and PUT_DATE in chosen and c.PUT_TIME in chosen:
+            self._require_time_of_day(chosen[c.PUT_TIME], chosen[PUT_DATE])
         return chosen
+
+    def suggestions(self, chosen: FieldMapping, user_mapping: Mapping[str, str]) -> FieldMapping:
+        """Return column -> field for the unused fields whose vague names and values both fit."""
+        candidates = vague_fields(self.fields, chosen, user_mapping)
+        return {column: field for column, field in candidates if self.fits(column, field)}
+
+    def _has_mq_words(self, column: str, field: str) -> bool:
+        """Return whether a field's values leave no doubt, as MQGET, TOPIC or a JMS URI do."""
+        texts = self._sample_values(field)
+        if column == OPERATION:
+            return any(map(is_mqi_name, texts.unique().to_pylist()))
+        if column == c.OBJECT_NAME:
+            is_valid = cells_matching(texts, "^(queue|topic)://")
+        elif column == c.OBJECT_TYPE:
+            is_valid = self._valid_values(column, field, texts)
+        else:
+            return False
+        return bool(0 < is_valid.true_count == len(is_valid))
+
+    def _require_no_decision(self, column: str, field: str) -> None:
+        """Raise if doing without a suggested field could give wrong puts, or none."""
+        if column == c.OBJECT_NAME:
+            raise UnclearFieldError(
+                f"no field is clearly the queue or topic of the puts. If {field} is, use "
+                f"--map '{column}={field}'"
+            )
+        if column != OPERATION:
+            return
+        calls = set(map(parse_mqi_call, self._sample_values(field).unique().to_pylist()))
+        if "MQGET" in calls and not calls.isdisjoint(PUTS):
+            raise UnclearFieldError(
+                f"the field {field} may show that some rows are gets, not puts. If it does, use "
+                f"--map '{column}={field}'. If every row is a put, use --map '{column}='"
+            )
+
+    def _require_time_of_day(self, time_field: str, date_field: str) -> None:
+        if len(self._sample_values(time_field)) and not self.fits(PUT_DATE, time_field):
+            raise UsageError(
+                f"the field {date_field} is mapped to {PUT_DATE}, but the values of {time_field} "
+                "are not times of day, so it would be ignored. Remove that mapping, or map "
+                f"{c.PUT_TIME} to a field with only the time of day"
+            )
 
     def _require_no_rival(self, column: str, field: str, unused: list[str]) -> None:
         for rival in rival_fields(field, unused):
             values = self._sample_values(rival)
             if len(values) and values != self._sample_values(field):
-                raise RivalFieldsError(
+                raise UnclearFieldError(
                     f"both '{field}' and '{rival}' could be the column {column}. Choose one "
                     f"with --map '{column}={field}' or --map '{column}={rival}'"
                 )
@@ -101,7 +163,8 @@ class FieldContents:
     def fits(self, column: str, field: str) -> bool:
         """Return whether a field's values look like values of a column of `messages`.
 
-        This decides between fields whose names suggest the same column, and confirms vague names.
+        This decides between fields whose names suggest the same column, and which vague ones
+        are worth a suggestion.
         If `column` is PUT_DATE, the question is another: `field` is the time field, and the result
         is whether it has only a time of day, and so needs a separate date.
         """

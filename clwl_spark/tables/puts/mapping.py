@@ -1,13 +1,14 @@
 """Decide which field of a user's table supplies each column of `messages`.
 
 Names propose the candidates, whatever their case and separators. The caller can check each
-candidate's content, which decides between candidates and rules out vague names.
+candidate's content, which decides between candidates. A *vague* name, such as `size`, is as likely
+to be the user's own, so it is only suggested.
 
 A field inside a JSON object has a dotted name, such as mqmd.msgid.
 """
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from functools import lru_cache
 from itertools import chain
@@ -66,6 +67,12 @@ _ALIASES: Final[Mapping[str, tuple[str, ...]]] = {
     PUT_DATE: ("date", "day", "operation date"),
     TOPIC_STRING: ("topic", "topic str", "topic name", "object string"),
 }  # fmt: skip
+_IF_FITTING: Final[Mapping[str, tuple[str, ...]]] = {
+    c.SCOPE: (c.SCOPE,),
+    c.VIA: (c.VIA,),
+    OPERATION: (OPERATION, "mqi call", "mq operation", "messaging operation"),
+}
+"""Names that are used if the values are MQ's words for that column."""
 _VAGUE: Final[Mapping[str, tuple[str, ...]]] = {
     c.PUT_SEQ: ("seq", "sequence", "sequence number"),
     c.OBJECT_TYPE: ("type", "destination type"),
@@ -73,14 +80,12 @@ _VAGUE: Final[Mapping[str, tuple[str, ...]]] = {
     c.OPEN_ID: ("handle",),
     c.GROUP_ID: ("group",),
     c.MSG_LENGTH: ("length", "size", "bytes"),
-    c.SCOPE: (c.SCOPE,),
-    c.VIA: (c.VIA,),
     OPERATION: (
-        OPERATION, "operation id", "operation type", "operation name", "op", "verb", "action",
-        "call", "api call", "mqi call", "mq operation", "messaging operation",
+        "operation id", "operation type", "operation name", "op", "verb", "action", "call",
+        "api call",
     ),
 }  # fmt: skip
-"""Names that often mean something else, such as MQMD's sequence number and message type."""
+"""Names that often mean something else, such as MQMD's sequence number or an order's size."""
 _ENVELOPES: Final = frozenset(
     {"mqmd", "md", "mqod", "od", "put", "message", "msg", "data", "record", "result", "_source"}
 )
@@ -105,13 +110,14 @@ _KEYWORD: Final = re.compile(r"\.(?i:keyword|raw)$")
 
 
 class _Match(IntEnum):
-    """How well a name matches a column, best first. From VAGUE on, the content must fit too."""
+    """How well a name matches a column, best first. From IF_FITTING on, the content must fit."""
 
     OWN = 0
     ALIAS = 1
-    VAGUE = 2
+    IF_FITTING = 2
     ENVELOPED = 3
     NESTED = 4
+    VAGUE = 5
 
 
 class _Meaning(NamedTuple):
@@ -137,8 +143,9 @@ _COLUMN_BY_NAME: Final = {
     normalize_table_field(name): _Meaning(column, match)
     for match, table in (
         (_Match.VAGUE, _VAGUE),
+        (_Match.IF_FITTING, _IF_FITTING),
         (_Match.ALIAS, _ALIASES),
-        (_Match.OWN, {name: (name,) for name in COLUMNS if name not in _VAGUE.get(name, ())}),
+        (_Match.OWN, {name: (name,) for name in COLUMNS if name not in _IF_FITTING}),
     )
     for column, names in table.items()
     for name in names
@@ -170,14 +177,14 @@ def _meaning_of_nested(path: str, leaf: str) -> _Meaning | None:
     is_mq_operation = column == OPERATION and "http" not in path
     # Envelopes, such as "mqmd" and "message", are objects whose fields describe the put itself.
     if is_mq_operation or _ENVELOPES.issuperset(path.split(".")):
-        return _Meaning(column, _Match.ENVELOPED)
+        return _Meaning(column, max(meaning.match, _Match.ENVELOPED))
 
     # In an unknown object, only the columns that a put cannot do without are worth a guess.
     is_required = column in (c.QMGR, c.OBJECT_NAME) or meaning == _Meaning(c.PUT_TIME, _Match.OWN)
     # An object such as "reply" or "error" has a queue or a time, but not that of the put.
     if not is_required or _OTHER_ROLES[column].search(path):
         return None
-    return _Meaning(column, _Match.NESTED)
+    return _Meaning(column, max(meaning.match, _Match.NESTED))
 
 
 def rival_fields(field: str, fields: Iterable[str]) -> list[str]:
@@ -206,13 +213,31 @@ def count_needed_columns(fields: Iterable[str], user_mapping: Mapping[str, str])
     """Count how many of put time and object name (0 to 2) these input field names provide."""
     names = [*fields]
     present = {column: field for column, field in user_mapping.items() if field in names}
-    return len(map_fields(names, present).keys() & NEEDED)
+    chosen = _choose_fields(names, present, _always_fits)
+    # A header with a vague name is still a header, and its error then suggests the mapping.
+    suggested = (column for column, _field in vague_fields(names, chosen, present))
+    return len({*chosen, *suggested}.intersection(NEEDED))
+
+
+def vague_fields(
+    fields: Iterable[str], chosen: Mapping[str, str], user_mapping: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
+    """Yield (column, field) for each unused field whose vague name suggests an open column."""
+    settled = {*chosen, *user_mapping}
+    for field in other_than(fields, *chosen.values()):
+        meaning = suggested_column(field)
+        if meaning and meaning.match == _Match.VAGUE and meaning.column not in settled:
+            yield meaning.column, field
+
+
+def _always_fits(_column: str, _field: str) -> bool:
+    return True
 
 
 def map_fields(
     fields: Sequence[str],
     user_mapping: Mapping[str, str],
-    fits: Callable[[str, str], bool] = lambda _column, _field: True,
+    fits: Callable[[str, str], bool] = _always_fits,
 ) -> FieldMapping:
     """Choose the input field for each column of `messages`, and return column -> field.
 
@@ -222,27 +247,43 @@ def map_fields(
         fits: whether a field's content suits a column.
 
     Raises:
-        UsageError: the user names a field that the file does not have.
+        UsageError: the user names a field that the file does not have, or that cannot be used.
     """
     for column, field in user_mapping.items():
         if field and field not in fields:
             hint = did_you_mean(field, fields) if are_field_names(fields) else "check its header"
             raise UsageError(f"--map {column}={field}: the file has no field '{field}'; {hint}")
+    chosen = _choose_fields(fields, user_mapping, fits)
+    for column in SERIES:
+        if user_mapping.get(column) and column not in chosen:
+            raise UsageError(
+                f"the field {user_mapping[column]} is mapped to {column}, but a row stands for "
+                "several puts only if it has a put_time, a count and an interval. Add and map the "
+                "missing one, such as an interval of 7s between the puts, or remove this mapping"
+            )
+    return chosen
+
+
+def _choose_fields(
+    fields: Sequence[str], user_mapping: Mapping[str, str], fits: Callable[[str, str], bool]
+) -> FieldMapping:
     # Elasticsearch exports a text field twice.
     taken = {*user_mapping.values(), *(f"{field}.keyword" for field in fields)}
     unmapped = other_than(fields, *taken)
     candidates: dict[str, list[_Candidate]] = {}
     for field in unmapped:
         meaning = suggested_column(field)
-        if meaning and meaning.column not in user_mapping:
+        if meaning and meaning.match != _Match.VAGUE and meaning.column not in user_mapping:
             candidates.setdefault(meaning.column, []).append(_Candidate(field, meaning.match))
     chosen = {column: _best_field(column, rivals, fits) for column, rivals in candidates.items()}
     chosen.update(user_mapping)
 
     # A table has series if it has fields for a start, a count and an interval. Otherwise a field
-    # such as "count" means something else.
+    # such as "count" means something else, unless the user maps it.
     starts = (field for field in unmapped if normalize_table_field(field) == _START)
     start_field = user_mapping.get(c.PUT_TIME) or next(starts, "")
+    if any(map(user_mapping.get, SERIES)):
+        start_field = start_field or chosen.get(c.PUT_TIME, "")
     if start_field and chosen.get(COUNT) and chosen.get(INTERVAL):
         chosen[c.PUT_TIME] = start_field
     else:

@@ -35,6 +35,7 @@ from clwl_spark.lakehouse.load.spool import (
     Longs,
     Mask,
     as_codes,
+    in_schema,
     indices_of_duplicates,
     scratch_array,
     spool_tables,
@@ -45,11 +46,18 @@ from clwl_spark.lakehouse.load.spool import (
 )
 from clwl_spark.lakehouse.load.stored_rows import without_loads
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.routing.intake.numbering import MOST_TIMES, count_times, may_repeat, put_order
+from clwl_spark.routing.intake.numbering import (
+    MOST_TIMES,
+    PROPERTIES,
+    count_times,
+    may_repeat,
+    put_order,
+)
 from clwl_spark.spark.materialize import checkpoint, collect_in_parts
-from clwl_spark.tables import MESSAGES, PENDING_PUTS
+from clwl_spark.tables import MESSAGES, PENDING_PUTS, TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, IS_BACKED_OUT, LINE, LOAD_ID
+from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import FIRST, LAST, SECOND, from_epoch_micros, to_epoch_micros
 
 IDENTITY: Final = (c.QMGR, c.PUT_TIME, c.MESSAGE_ID, c.OBJECT_NAME)
@@ -57,6 +65,8 @@ MESSAGE: Final = (c.QMGR, c.MESSAGE_ID, c.OBJECT_NAME)
 IS_REPEAT: Final = "is_repeat"
 _IS_COPY: Final = "is_copy"
 _WITH_TARGET: Final = (*IDENTITY, c.OBJECT_QMGR)
+_COPY_KEY: Final = (*_WITH_TARGET, *PROPERTIES)
+"""The columns in which a copy equals another row of its input."""
 _NO_ID: Final = r"^[\x00 ]*$"
 """MQMI_NONE, which an export shows when it records the MQMD from before the put."""
 _STRIDE: Final = 1_000_003
@@ -74,9 +84,10 @@ def skip_repeats(lake: Lake, files: Sequence[LoadFile]) -> int:
     sources = sorted(filter(_has_message_ids, files), key=lambda file: bool(file.fields))
     if not any(file.fields for file in sources):
         return 0
-    keys = [file.rows[MESSAGES.name].select(_WITH_TARGET) for file in sources]
+    keys = [file.rows[MESSAGES.name].select(_COPY_KEY) for file in sources]
     first, last = _period_around(pa.concat_tables(keys)[c.PUT_TIME])
-    names = (*_WITH_TARGET, LOAD_ID)
+    # Stored rows are compared in full only with the new rows of their own file.
+    names = (*(_COPY_KEY if earlier_loads_of(sources) else IDENTITY), LOAD_ID)
     batches = read_rows_in_period(lake, MESSAGES.name, names, (first, last))
     stored = spool_tables(MESSAGES.arrow(names), batches)
     backed_out = _read_backed_out(lake, files, to_epoch_micros(first))
@@ -121,7 +132,7 @@ def _as_whole_files(
     of_grown_files = _rows_of_loads(stored, earlier_loads_of(files))
     whole_files = []
     for file, keys in zip(files, new_keys, strict=True):
-        loaded = _rows_of_loads(of_grown_files, file.part.earlier_loads).select(_WITH_TARGET)
+        loaded = in_schema(_rows_of_loads(of_grown_files, file.part.earlier_loads), keys.schema)
         whole = pa.concat_tables([loaded, keys])
         is_copy = np.zeros(whole.num_rows, np.bool_)
         # Routing rejects the copies that have a put_seq.
@@ -137,7 +148,7 @@ def _find_copies(keys: pa.Table) -> Mask:
     is_copy = np.zeros(keys.num_rows, np.bool_)
     for rows, part in suspects_in_parts(keys, _hash_all(keys, _hash_ids)):
         targets = with_columns(part, {c.OBJECT_QMGR: part[c.OBJECT_QMGR].fill_null("")})
-        puts = pd.DataFrame(as_codes(targets, _WITH_TARGET))
+        puts = pd.DataFrame(as_codes(targets, _COPY_KEY))
         times = puts.groupby([*MESSAGE, c.OBJECT_QMGR])[c.PUT_TIME].transform("nunique")
         is_repeated = (puts.duplicated() & (times <= MOST_TIMES)).to_numpy()
         is_copy[rows] = is_repeated & ~lacks_message_id(part)
@@ -326,6 +337,7 @@ def without_repeated_ids(puts: DataFrame) -> DataFrame | None:
 
     A delivery can hold two exports, which number their rows and round their times differently. So
     put_seq does not matter here, and an ID's two times are one if they lie within a second.
+    Rows that differ in any other value are separate puts.
     """
     if not may_repeat(puts.where(has_message_id()), c.QMGR, c.OBJECT_NAME):
         return None
@@ -336,7 +348,8 @@ def without_repeated_ids(puts: DataFrame) -> DataFrame | None:
     rows = puts.where(has_message_id()).withColumns(
         {"_time": F.when(is_reused, time), "_times": count_times(same_id)}
     )
-    copy = F.row_number().over(Window.partitionBy(*same_message(), "_time").orderBy(*order))
+    same_put = Window.partitionBy(*same_message(), "_time", *PROPERTIES)
+    copy = F.row_number().over(same_put.orderBy(*order))
     is_put = (F.col("_copy") == 1) | (F.col("_times") > MOST_TIMES)
     distinct = rows.withColumn("_copy", copy).where(is_put).select(*puts.columns)
     without_id = puts.where(~F.coalesce(has_message_id(), F.lit(False)))
@@ -413,7 +426,7 @@ def _flag_copies(puts: DataFrame, earlier: DataFrame | None) -> DataFrame | None
         rows = rows.unionByName(old_rows, allowMissingColumns=True)
     if not may_repeat(rows.where(has_message_id()), c.QMGR, c.PUT_TIME):
         return None
-    same_time = Window.partitionBy(*same_message(), c.PUT_TIME)
+    same_time = Window.partitionBy(*same_message(), c.PUT_TIME, *PROPERTIES)
     is_later = F.row_number().over(same_time.orderBy("is_new", *source_order(puts))) > 1
     is_identified = count_times(Window.partitionBy(*same_message())) <= MOST_TIMES
     # Routing rejects the copies that have a put_seq.
@@ -434,10 +447,11 @@ def _stored_around(lake: Lake, period: tuple[int, int], load_id: str) -> DataFra
     if lake.exists(MESSAGES.name):
         sources.append(lake.read_from(MESSAGES.name, {c.PUT_TIME: first}))
     if lake.exists(PENDING_PUTS.name):
-        sources.append(backed_out_puts(lake, first))
+        no_kept_values = F.lit(None).cast("string")
+        sources.append(backed_out_puts(lake, first).withColumn(KEPT_VALUES, no_kept_values))
     if not sources:
         return None
-    stored = reduce(DataFrame.union, (rows.select(*_WITH_TARGET, LOAD_ID) for rows in sources))
+    stored = reduce(DataFrame.union, (rows.select(*_COPY_KEY, LOAD_ID) for rows in sources))
     stored = stored.where(_is_put_between(first, last) & has_message_id())
     stored = stored.where(~F.col(LOAD_ID).eqNullSafe(load_id))  # A killed attempt wrote those.
     return None if stored.isEmpty() else stored
@@ -461,8 +475,7 @@ def read_rows_in_period(
 
     The loads in `without` are left out.
     """
-    declared = lake.declared_schema(table)
-    schema = pa.schema([(name, declared.field(name).type) for name in names])
+    schema = TABLES[table].arrow(names)
     if not lake.exists(table):
         return
     first, last = map(to_epoch_micros, period)

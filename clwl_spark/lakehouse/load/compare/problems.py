@@ -168,7 +168,8 @@ class Problems:
 
     def overlaps_of(self, load_ids: Sequence[str]) -> list[Row]:
         """Return the doubts that some loads have repeated or dropped puts."""
-        return [row for row in self.stored if row[c.KIND] in _OVERLAPS and row[LOAD_ID] in load_ids]
+        kinds = (*_OVERLAPS, LoadProblem.MULTIPLIED)
+        return [row for row in self.stored if row[c.KIND] in kinds and row[LOAD_ID] in load_ids]
 
     def pass_on(self, successors: Mapping[str, Sequence[str]]) -> None:
         """Copy the overlaps of loads that are being undone to the loads that keep their puts.

@@ -167,17 +167,18 @@ def _describe_second_export(lake: Lake, files: Sequence[LoadFile]) -> str:
 
 
 def describe_doubled_ids(puts: DataFrame, source: str) -> str:
-    """Describe an input in which most message IDs have two times; else return ''.
+    """Describe an input in which most message IDs have two different rows; else return ''.
 
-    An application can reuse an ID, but this is what two exports with different clocks look like.
+    An application can reuse an ID, but this is what an export and its correction look like.
     """
     copies = puts.where(has_message_id()).groupBy(*same_message()).count()
     ((doubled, total),) = copies.agg(F.count_if(F.col("count") == 2), F.count("*")).collect()  # noqa: PLR2004
     if doubled <= max(total / 2, 1):
         return ""
     return (
-        f"{doubled:,} of the {total:,} message IDs of {source} occur with two different times, so "
-        f"nothing was loaded. If one export corrects another, load only that one. {_ADD}"
+        f"{doubled:,} of the {total:,} message IDs of {source} occur with two different times or "
+        f"values, so nothing was loaded. If one export corrects another, load only that one. "
+        f"{_ADD}"
     )
 
 

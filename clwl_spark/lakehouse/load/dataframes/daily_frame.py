@@ -25,6 +25,7 @@ def load_daily_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadS
         kept=options.kept,
         keep_repeated=options.keep_repeated,
         reading=options.reading,
+        equal_puts=options.equal_puts,
     )
     if not (loaded.messages or loaded.repeated or loaded.already_loaded):
         raise NothingLoadedError("the DataFrame has no puts. Check the query that supplies it")

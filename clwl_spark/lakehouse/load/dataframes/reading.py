@@ -43,7 +43,7 @@ from clwl_spark.spark.user_frames import Frame, quoted_column
 from clwl_spark.spark.user_values import arrow_from_pandas
 from clwl_spark.tables import MESSAGES, loading
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.puts.mapping import map_fields, suggested_column
+from clwl_spark.tables.puts.mapping import COLUMNS, map_fields, suggested_column, vague_fields
 from clwl_spark.tables.require import cast_to_table
 
 _CALL_LENGTH: Final = 24
@@ -119,7 +119,16 @@ def _convert(messages: Frame, options: FileOptions) -> LoadFile:
     """Give a DataFrame's rows to the converter of files and tables."""
     fields = stated_fields(messages, options.fields)
     names = [str(label) for label in messages.columns]
-    require_columns([*map_fields(names, fields), *([c.QMGR] if options.reading.observer else [])])
+    for column in other_than(fields, *COLUMNS):
+        if fields[column]:
+            raise UsageError(
+                f"invalid fields: {column} cannot be loaded from {fields[column]!r}, because the "
+                "lake fills it in. Remove that mapping, or use keep_columns"
+            )
+    mapping = map_fields(names, fields)
+    # The converter decides about vague fields by their values.
+    mapping |= vague_fields(names, mapping, fields)
+    require_columns([*mapping, *([c.QMGR] if options.reading.observer else [])])
     options = replace(options, fields=fields)
     kept = {column: field for column in options.kept if (field := column.find_field(names))}
 

@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.ingest.later_captures import renew_kept_statuses
 from clwl_spark.lakehouse.ingest.lost_columns import GivenColumns
 from clwl_spark.lakehouse.ingest.whole_capture import store_tables
 from clwl_spark.lakehouse.load.compare.changed_values import note_changed_values
+from clwl_spark.lakehouse.load.compare.multiplied import note_multiplied
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY
 from clwl_spark.lakehouse.load.compare.problems import Problems
 from clwl_spark.lakehouse.load.compare.unclear_puts import describe_unclear_puts
@@ -227,7 +228,7 @@ def _snapshot_row(
 
 
 @releasing()
-def load_frame(
+def load_frame(  # noqa: PLR0913
     lake: Lake,
     messages: Frame,
     *,
@@ -235,6 +236,7 @@ def load_frame(
     kept: Sequence[KeptColumn] = (),
     keep_repeated: bool = False,
     reading: ReadOptions | None = None,
+    equal_puts: int = 1,
 ) -> FrameLoadResult:
     """Append a DataFrame to the table `messages` in one commit, unless it was loaded before.
 
@@ -247,13 +249,18 @@ def load_frame(
         kept: the DataFrame's own columns to store with the messages.
         keep_repeated: also load the rows with a stored message ID, and accept equal rows without.
         reading: the zone and the format of its times.
+        equal_puts: the setting of that name.
 
     Raises:
         InputError: a required column is missing, or all rows are invalid.
     """
     kept = with_stored_types(lake, kept)
     options = FileOptions(
-        fields or {}, reading or ReadOptions(), keep_repeated=keep_repeated, kept=kept
+        fields or {},
+        reading or ReadOptions(),
+        keep_repeated=keep_repeated,
+        kept=kept,
+        equal_puts=equal_puts,
     )
     batch = read_frame(lake, messages, options)
     file = batch.file
@@ -264,6 +271,7 @@ def load_frame(
         problem = "" if keep_repeated else describe_unclear_puts(lake, [file])
         if problem:
             raise NothingLoadedError(problem)
+        note_multiplied([file], options)
         type_changes = changed_types(lake, kept, [(f"the {SOURCE}", file.kept_types)])
         store_types(lake, kept, type_changes)
         return replace(_store_batch(lake, batch, options), **findings)

@@ -146,6 +146,8 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         closes=[file.closes for file in usable if file.closes is not None],
         kept=options.kept,
         may_have_fewer=options.replace,
+        unmapped=options.unmapped,
+        equal_puts=options.equal_puts,
         kept_types=check_kept_columns(lake, usable, options),
         rejects=[reject for file in usable for reject in file.rejects],
         doubts=[doubt for file in usable for doubt in file.doubts],

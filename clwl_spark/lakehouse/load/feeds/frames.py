@@ -39,6 +39,8 @@ def load_feed_frame(
         closes=[] if batch.closes is None else [batch.closes],
         kept=kept,
         may_have_fewer=options.replace,
+        unmapped=options.unmapped,
+        equal_puts=options.equal_puts,
         kept_types=changed_types(lake, kept, [(f"the {SOURCE}", file.kept_types)]),
     )
     replaced = replace_period(lake, delivery, keep_repeated=options.keep_repeated)

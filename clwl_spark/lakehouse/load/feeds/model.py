@@ -26,6 +26,8 @@ class Delivery:
         empty_folders: folders without files, which may be misspelled.
         files: the files that it was read from, by the bits of `line` above FILE_SHIFT.
         may_have_fewer: the user states that it is right even if it lacks puts that the lake has.
+        unmapped: the columns that the user states to be empty.
+        equal_puts: the setting of that name.
     """
 
     period: FeedPeriod
@@ -38,3 +40,5 @@ class Delivery:
     empty_folders: Sequence[str] = ()
     files: Mapping[int, LoadFile] = field(default_factory=dict)
     may_have_fewer: bool = False
+    unmapped: Sequence[str] = ()
+    equal_puts: int = 1

@@ -6,7 +6,7 @@ load's name in REASON.
 """
 
 import hashlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import astuple
 from datetime import UTC, date, datetime, timedelta
 from operator import attrgetter
@@ -15,6 +15,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.coverage.feeds import times_of_days, whole_days
+from clwl_spark.lakehouse.load.compare.multiplied import factor_of_frame, is_unstated
 from clwl_spark.lakehouse.load.compare.problems import Problems, rejection_cells
 from clwl_spark.lakehouse.load.compare.unclear_puts import (
     SharedPuts,
@@ -27,6 +28,7 @@ from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.feeds.stored import StoredPeriod
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, derive_load_id, load_transaction
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
+from clwl_spark.lakehouse.load.write.frames import SenderSurvey
 from clwl_spark.lakehouse.load.write.writing import write_rejects
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -172,6 +174,27 @@ def overlap_problems(
             loading.UNTIL: from_epoch_micros(max(shared.last for shared in of_load) + 1),
         }
         yield _problem(period, LoadProblem.REPEATED, details)
+
+
+def multiplied_rows(delivery: Delivery, rows: int) -> Iterator[Row]:
+    """Yield a problem if nearly all of a delivery's `rows` occur several times."""
+    period = delivery.period
+    factor = factor_of_frame(delivery.puts, rows)
+    if is_unstated(factor, delivery.equal_puts):
+        details = {loading.ROWS: rows, c.REASON: str(factor), loading.REPEATS: period.load_id}
+        yield _problem(period, LoadProblem.MULTIPLIED, details)
+
+
+def lost_columns(period: FeedPeriod, lost: Mapping[str, Sequence[SenderSurvey]]) -> Iterator[Row]:
+    """Yield a problem for each column that some senders' puts have lost."""
+    for column, senders in lost.items():
+        details = {
+            loading.ROWS: sum(sender.rows for sender in senders),
+            c.REASON: column,
+            c.QMGR: senders[0].qmgr if len(senders) == 1 else "",
+            loading.REPEATS: period.load_id,
+        }
+        yield _problem(period, LoadProblem.LOST_COLUMN, details)
 
 
 def ambiguous_times(delivery: Delivery) -> Iterator[Row]:

@@ -11,6 +11,7 @@ Source: CONTRACT, "Feeds".
 """
 
 import uuid
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -21,11 +22,14 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id, without_repeated_ids
 from clwl_spark.lakehouse.load.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.lakehouse.load.feeds.losses import describe_loss
+from clwl_spark.lakehouse.load.feeds.lost_columns import WATCHED, compare_columns
 from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.feeds.problems import (
     ambiguous_times,
     empty_times,
     interruption,
+    lost_columns,
+    multiplied_rows,
     overlap_problems,
     store_problems,
     store_rejects,
@@ -36,6 +40,7 @@ from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import store_types
 from clwl_spark.lakehouse.load.linking.link import link_period
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
+from clwl_spark.lakehouse.load.loaded.feed_senders import Sender, senders_to_text
 from clwl_spark.lakehouse.load.model import LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.summary import LoadSummary
@@ -52,7 +57,8 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.staleness import changing_messages, expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.lakehouse.summary.loads import repeat_doubt
+from clwl_spark.lakehouse.summary.doubt import Doubt
+from clwl_spark.lakehouse.summary.loads import input_doubt, repeat_doubt
 from clwl_spark.rows import Row
 from clwl_spark.spark.conf import ONE_TASK_ROWS, interpreting
 from clwl_spark.spark.frames import count_rows
@@ -130,15 +136,23 @@ def replace_period(
         # that time here, or it would seem to have changed.
         delivery = replace(delivery, puts=stored.with_times_of_repeats(delivery.puts))
         change, difference = _find_change(stored, delivery, survey)
+        senders, lost = compare_columns(delivery, survey.senders, stored.loads)
+        drift = [*lost_columns(period, lost)]
+        if not keep_repeated:
+            drift += multiplied_rows(delivery, survey.rows)
+        warnings = [_as_warning(input_doubt(problem)) for problem in drift]
         if dry_run:
-            return _summary(change, survey, NewPuts(), copies, is_written=False)
+            summary = _summary(change, survey, NewPuts(), copies, is_written=False)
+            return replace(summary, warnings=tuple(warnings))
 
         # Record the load, its problems and its MQCLOSEs first, and then exchange the puts that
         # differ.
         lake.create([MESSAGES, LOADS])
         store_types(lake, delivery.kept, delivery.kept_types)
-        unfinished = _store_load(stored, survey)
-        warnings = _store_problems(stored, delivery, change, survey, keep_repeated=keep_repeated)
+        unfinished = _store_load(stored, survey, senders, change)
+        warnings += _store_problems(
+            stored, delivery, change, survey, drift, keep_repeated=keep_repeated
+        )
         _store_closes(stored, delivery)
         if difference and difference.times:
             remove_puts(stored, difference, delivery.puts)
@@ -217,9 +231,10 @@ def _survey(delivery: Delivery) -> _Survey:
     is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
     has_id = F.coalesce(has_message_id(), F.lit(False))
     flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
-    survey = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
+    summed = [flag.cast("int") for flag in (*flags, *map(F.isnotnull, WATCHED))]
+    survey = survey_senders(delivery.puts, summed)
     # `sums` has the total of each flag, in the same order.
-    return _Survey(survey.senders, survey.sums, *survey.sums)
+    return _Survey(survey.senders, survey.sums, *survey.sums[: len(flags)])
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:
@@ -267,7 +282,9 @@ def _check_removals(delivery: Delivery, change: FeedChange) -> None:
         )
 
 
-def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
+def _store_load(
+    stored: StoredPeriod, survey: _Survey, senders: Mapping[str, Sender], change: FeedChange
+) -> Row | None:
     """Record the delivery in the table `loads`, unless an equal row is there already.
 
     This is done before the puts are written, because a feed's puts are found through that row.
@@ -290,6 +307,7 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
         loading.NUMBERED: not survey.numbered,
         loading.FIRST_RECORD: first,
         loading.LAST_RECORD: last,
+        loading.SENDERS: senders_to_text(senders),
     }
     lake = stored.lake
     earlier_rows = lake.in_memory(LOADS.name, loading.CONTENT, [period.load_id]).to_pylist()
@@ -298,8 +316,9 @@ def _store_load(stored: StoredPeriod, survey: _Survey) -> Row | None:
     if not is_finished:
         write_loads(lake, [load])
         return load
-    # A stored row is equal if it has all these values. Its other columns do not matter.
-    if not load.items() <= earlier.items():
+    # A stored row is equal if it has all these values. Its other columns do not matter. After a
+    # change, the row must also be newer than those of the deliveries that overlap it.
+    if change.added or change.removed or not load.items() <= earlier.items():
         write_loads(lake, [load | {c.LOADED_AT: datetime.now(UTC)}])
     return None
 
@@ -309,21 +328,24 @@ def _store_problems(
     delivery: Delivery,
     change: FeedChange,
     survey: _Survey,
+    drift: Sequence[Row],
     *,
     keep_repeated: bool,
 ) -> list[LoadWarning]:
     """Replace the period's problems of invalid, missing and repeated rows; return the warnings.
 
     With `keep_repeated`, the user confirms that all puts are real, so the doubts about repeats are
-    only removed.
+    only removed. `drift` has the problems of multiplied rows and lost columns.
     """
     problems = [
         *store_rejects(stored.lake, delivery),
         *empty_times(delivery, survey.times),
         *ambiguous_times(delivery),
+        *drift,
     ]
     # The period's stored problems of these kinds are replaced by `problems`.
     kinds = [LoadProblem.INVALID, LoadProblem.EMPTY, LoadProblem.AMBIGUOUS]
+    kinds += [LoadProblem.MULTIPLIED, LoadProblem.LOST_COLUMN]
     overlaps: list[Row] = []
     has_changed = change.added or change.removed
     # Doubts about repeats are renewed only if the puts have changed. Delivering the same rows again
@@ -333,8 +355,11 @@ def _store_problems(
     if has_changed and survey.times and not keep_repeated:
         overlaps += overlap_problems(stored, delivery.puts, survey.times, has_ids=survey.has_ids)
     store_problems(stored.lake, delivery.period, [*problems, *overlaps], kinds)
-    doubts = (repeat_doubt([overlap]) for overlap in overlaps)
-    return [LoadWarning(doubt.subject, 0, f"{doubt.detail}. {doubt.remedy}") for doubt in doubts]
+    return [_as_warning(repeat_doubt([overlap])) for overlap in overlaps]
+
+
+def _as_warning(doubt: Doubt) -> LoadWarning:
+    return LoadWarning(doubt.subject, 0, f"{doubt.detail}. {doubt.remedy}")
 
 
 def _store_closes(stored: StoredPeriod, delivery: Delivery) -> None:

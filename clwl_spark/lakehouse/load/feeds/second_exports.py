@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.model import LoadFile, share_a_period
 from clwl_spark.lakehouse.load.remote_puts import FILE_SHIFT
+from clwl_spark.routing.intake.numbering import PROPERTIES
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import MESSAGES
@@ -83,9 +84,10 @@ def _number_exports(files: Mapping[int, LoadFile]) -> dict[int, int]:
 
 
 def _has_corrections(puts: DataFrame) -> bool:
-    """Return whether two exports each have an ID once, but with another object or time."""
+    """Return whether two exports each have an ID once, but with another object, time or value."""
     time = F.unix_micros(c.PUT_TIME)
     is_in_both = (F.count(F.lit(1)) == 2) & (F.min(_EXPORT) != F.max(_EXPORT))  # noqa: PLR2004
-    differs = (F.min(c.OBJECT_NAME) != F.max(c.OBJECT_NAME)) | (F.max(time) - F.min(time) >= SECOND)
+    values = F.xxhash64(c.OBJECT_NAME, *PROPERTIES)
+    differs = (F.min(values) != F.max(values)) | (F.max(time) - F.min(time) >= SECOND)
     by_id = puts.where(has_message_id()).groupBy(c.QMGR, c.MESSAGE_ID)
     return not by_id.agg((is_in_both & differs).alias("changed")).where("changed").isEmpty()

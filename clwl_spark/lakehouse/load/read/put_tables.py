@@ -51,7 +51,7 @@ from clwl_spark.tables.puts.cells import (
     convert_to_messages,
     timestamp_reader,
 )
-from clwl_spark.tables.puts.contents import FieldContents, RivalFieldsError
+from clwl_spark.tables.puts.contents import FieldContents, UnclearFieldError, suggestion_text
 from clwl_spark.tables.puts.mapping import (
     COUNT,
     NEEDED,
@@ -67,7 +67,7 @@ from clwl_spark.tables.puts.mapping import (
 from clwl_spark.tables.puts.timestamps import DateOrderError
 from clwl_spark.tables.puts.values import cells_as_text, cells_matching, clean_cells
 from clwl_spark.tables.routing import KEPT_VALUES
-from clwl_spark.tables.timestamps import DAY
+from clwl_spark.tables.timestamps import DAY, SECOND
 
 _SMF_FIELDS: Final = frozenset({"date", "time", "lpar", "qmgr"})
 _RULED_LINE: Final = re.compile(r"[-=:+\s]*")
@@ -87,7 +87,7 @@ def add_table_puts(
         UsageError: the user names a field that the table does not have.
     """
     try:
-        if is_span_table(table.fields):
+        if has_spans(table.fields, options):
             _add_span_puts(file, table, options)
         elif table.fields:
             _PutTable(file, table, options).convert(is_part=is_part)
@@ -102,6 +102,20 @@ def add_table_puts(
     file.warnings.sort(key=lambda warning: warning.line)
 
 
+def has_spans(fields: Sequence[str], options: FileOptions) -> bool:
+    """Return whether a table is read as OpenTelemetry spans, which would ignore any mapping."""
+    return is_span_table(fields) and set(fields).isdisjoint(options.fields.values())
+
+
+def suggest_fields(file: LoadFile, table: FileTable, options: FileOptions) -> None:
+    """Add a warning to `file` for each field that it does not use because its name is vague."""
+    contents = FieldContents(table.fields, table.rows, table.earlier)
+    kept = {column.find_field(table.fields) for column in options.kept}
+    for column, field in contents.suggestions(file.fields, options.fields).items():
+        if field not in kept:  # The user has stated that it is a column of their own.
+            file.warnings.append(LoadWarning(file.name, 0, suggestion_text(column, field)))
+
+
 def map_table_fields(table: FileTable, options: FileOptions) -> FieldMapping:
     """Choose the input field for each column of `messages`; raise if a required one has none.
 
@@ -111,7 +125,7 @@ def map_table_fields(table: FileTable, options: FileOptions) -> FieldMapping:
     contents = FieldContents(table.fields, table.rows, table.earlier, has_observer)
     try:
         fields = contents.mapping(options.fields)
-    except RivalFieldsError as error:
+    except UnclearFieldError as error:
         raise UnreadableFileError(str(error)) from error
     _check_required_columns(fields, table.fields, options.reading)
     return fields
@@ -185,6 +199,7 @@ class _PutTable:
         self._read_options = options.reading
         self._fields = map_table_fields(table, options)
         file.fields = self._fields
+        suggest_fields(file, table, options)
         contents = FieldContents(table.fields, table.rows, table.earlier)
         self._timestamp_reader = timestamp_reader(self._fields, options.reading, contents.cells)
         self._kept = KeptFields(table, options.kept)
@@ -257,8 +272,8 @@ class _PutTable:
             first_empty = pc.index(keys[c.PUT_SEQ].is_null(), True).as_py()
             line = put_lines[first_empty].as_py()
             why = (
-                "the sequence number (put_seq) is empty, so these puts are numbered after "
-                "the puts that have one"
+                f"{self._fields[c.PUT_SEQ]} is empty, so these puts are numbered after the puts "
+                "that have a sequence number"
             )
             file.warnings.append(LoadWarning(file.name, line, why, empty_count))
 
@@ -407,20 +422,33 @@ class _PutTable:
             if size_column in columns:
                 has_size = columns[size_column].is_valid()
                 has_id = cells.rows[id_column].combine_chunks().is_valid()
-                why = f"the row has both {size_column} and {id_column}: specify only one of them"
+                both = f"{cells.name_of(size_column)} and {cells.name_of(id_column)}"
+                why = f"the row has both {both}: specify only one of them"
                 cells.reject(pc.and_(has_size, has_id), why)
         first_put_times = cells.rows[c.PUT_TIME].cast(pa.int64()).to_pylist()
+        has_id = cells.rows[c.MESSAGE_ID].is_valid().to_pylist()
         series = []
         for index, row in enumerate(pa.table(columns).to_pylist()):
             if not cells.usable[index]:
                 continue
             self._series_number += 1  # The generated message IDs derive from this number.
             try:
-                series.append(parse_series(self._series_number, row, first_put_times[index]))
+                one = parse_series(self._series_number, row, first_put_times[index], self._fields)
+                if has_id[index]:
+                    self._require_distinct_puts(one)
+                series.append(one)
             except UsageError as error:
                 cells.usable[index] = False
                 cells.reasons[index] = str(error)
         return series
+
+    def _require_distinct_puts(self, series: Series) -> None:
+        """Raise if the puts of a series with one message ID would be merged as copies."""
+        if series.puts > 1 and (series.puts - 1) * series.interval_micros < SECOND:
+            raise UsageError(
+                f"the row's puts would share one {self._fields[c.MESSAGE_ID]} and second, like "
+                "copies of one put. Leave that field empty"
+            )
 
     def _expand_series(self) -> Iterator[tuple[pa.Table, Longs]]:
         if self._table.earlier:

@@ -33,7 +33,12 @@ from clwl_spark.lakehouse.load.read.closed_handles import (
     mark_closes,
     with_separate_opens,
 )
-from clwl_spark.lakehouse.load.read.put_tables import add_table_puts, map_table_fields
+from clwl_spark.lakehouse.load.read.put_tables import (
+    add_table_puts,
+    has_spans,
+    map_table_fields,
+    suggest_fields,
+)
 from clwl_spark.lakehouse.load.source_tables.appended_rows import CatalogTable
 from clwl_spark.lakehouse.load.source_tables.new_puts import TableReader
 from clwl_spark.lakehouse.load.source_tables.tidy_rows import tidy_puts
@@ -44,7 +49,6 @@ from clwl_spark.lakehouse.load.tabular.file_table import (
     LoadReject,
     UnreadableFileError,
 )
-from clwl_spark.lakehouse.load.tabular.json_tables import is_span_table
 from clwl_spark.lakehouse.load.tabular.own_values import QUOTED_VALUE
 from clwl_spark.lakehouse.runs.intake.stream import ANY_AGE
 from clwl_spark.lakehouse.store.lake import Lake
@@ -103,7 +107,9 @@ def add_frame_puts(
         if sample[name].null_count == sample.num_rows:
             more = rows.where(quoted_column(name).isNotNull()).limit(SAMPLE_ROWS)
             sample = pa.concat_tables([sample, to_arrow(more)])
-    fields = {} if is_span_table(rows.columns) else map_table_fields(FileTable(sample), options)
+    fields = (
+        {} if has_spans(rows.columns, options) else map_table_fields(FileTable(sample), options)
+    )
     if not fields or COUNT in fields:
         # These must be converted on the driver as a whole. Spans are matched with each other, and
         # series are numbered through the whole table.
@@ -115,6 +121,7 @@ def add_frame_puts(
     wanted = {*fields.values(), *kept.fields.values()}
     used_fields = among(rows.columns, wanted)
     file.fields = fields
+    suggest_fields(file, FileTable(sample), options)
     file.unused = other_than(filled_fields, *used_fields)
     file.kept_types = kept.types | long_number_types(rows, kept.fields)
     rows = rows.select(*map(quoted_column, used_fields))

@@ -45,10 +45,12 @@ class Series(NamedTuple):
     per_group: int
 
 
-def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Series:
+def parse_series(
+    number: int, cells: Mapping[str, str | None], start: int, fields: Mapping[str, str]
+) -> Series:
     """Parse an input row that stands for many puts: its count, interval, per_open and per_group.
 
-    `start` is the first put's time in microseconds.
+    `start` is the first put's time in microseconds, and `fields` has the user's name of each cell.
 
     `number` distinguishes its generated identifiers from those of other series.
 
@@ -56,19 +58,24 @@ def parse_series(number: int, cells: Mapping[str, str | None], start: int) -> Se
         UsageError: one of them is invalid.
     """
     interval = cells.get(INTERVAL) or ""
-    interval_micros = parse_duration(interval.lower().replace(" ", "")) // timedelta(microseconds=1)
-    count = _parse_count(COUNT, cells)
+    try:
+        duration = parse_duration(interval.lower().replace(" ", ""))
+    except UsageError as error:
+        why = f"{fields[INTERVAL]} {interval[:40]!r} is not a duration, such as 7s or 500ms"
+        raise UsageError(why) from error
+    interval_micros = duration // timedelta(microseconds=1)
+    count = _parse_count(COUNT, cells, fields)
     if start + (count - 1) * interval_micros > LAST:
         raise UsageError(
-            f"this row describes repeated puts, and with interval {interval!r} the last of them "
-            "would be after the year 9999. Reduce its interval or count"
+            f"this row describes repeated puts, and with {fields[INTERVAL]} {interval!r} the last "
+            "of them would be after the year 9999. Reduce its interval or count"
         )
-    per_open = _parse_count(PER_OPEN, cells) if cells.get(PER_OPEN) else 0
-    per_group = _parse_count(PER_GROUP, cells) if cells.get(PER_GROUP) else 0
+    per_open = _parse_count(PER_OPEN, cells, fields) if cells.get(PER_OPEN) else 0
+    per_group = _parse_count(PER_GROUP, cells, fields) if cells.get(PER_GROUP) else 0
     return Series(number, count, interval_micros if count > 1 else 0, per_open, per_group)
 
 
-def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
+def _parse_count(name: str, cells: Mapping[str, str | None], fields: Mapping[str, str]) -> int:
     text = cells.get(name) or ""
     try:
         number = parse_integer(64, text)
@@ -76,7 +83,7 @@ def _parse_count(name: str, cells: Mapping[str, str | None]) -> int:
         number = 0
     if not 0 < number <= limits.SERIES_LINE_PUTS:
         limit = f"{limits.SERIES_LINE_PUTS:,}"
-        raise UsageError(f"{name} {text[:40]!r} is not a number from 1 to {limit}")
+        raise UsageError(f"{fields[name]} {text[:40]!r} is not a number from 1 to {limit}")
     return number
 
 

@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.load.compare.overlap import (
 )
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
+from clwl_spark.lakehouse.load.loaded.feed_senders import HALF_HOUR
 from clwl_spark.lakehouse.load.loaded.numbering import (
     LastPuts,
     prefix_restarted_frame,
@@ -32,7 +33,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, REPEATED_PUTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import COPIES, LOAD_ID
-from clwl_spark.tables.timestamps import DAY, HOUR, from_epoch_micros
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros
 
 _HIGHEST: Final = "highest"
 _NEWEST: Final = "newest"
@@ -46,6 +47,8 @@ class SenderSurvey(NamedTuple):
         lowest: the lowest put_seq.
         may_restart: two puts that are at least an hour apart may share a put_seq.
         first_with_id: the time of the first put that has a message ID.
+        half_hours: each half hour since 1970 that has puts, with their number.
+        sums: those that `survey_senders` was asked for.
     """
 
     qmgr: str | None
@@ -57,6 +60,8 @@ class SenderSurvey(NamedTuple):
     last: int | None
     first_with_id: int | None
     last_with_id: int | None
+    half_hours: Sequence[tuple[int, int]]
+    sums: Sequence[int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +139,7 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
     time = F.unix_micros(c.PUT_TIME)
     time_if_id = F.when(has_message_id(), time)
     sum_names = [f"sum_{index}" for index in range(len(summed))]
-    periods = puts.groupBy(c.QMGR, F.floor(time / (HOUR // 2)).alias("half_hour")).agg(
+    periods = puts.groupBy(c.QMGR, F.floor(time / HALF_HOUR).alias("half_hour")).agg(
         F.count(F.lit(1)).alias("rows"),
         F.count(c.PUT_SEQ).alias("numbered"),
         F.min(c.PUT_SEQ).alias("lowest"),
@@ -160,12 +165,16 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
         F.max("last"),
         F.min("first_with_id"),
         F.max("last_with_id"),
+        F.collect_list(F.struct("half_hour", "rows")),
         *map(F.sum, sum_names),
     )
-    rows = by_sender.collect()
-    first_sum = len(SenderSurvey._fields)
-    sums = [sum(int(row[first_sum + index] or 0) for row in rows) for index in range(len(summed))]
-    return PutSurvey([SenderSurvey(*row[:first_sum]) for row in rows], sums)
+    first_sum = SenderSurvey._fields.index("sums")
+    senders = [
+        SenderSurvey._make([*row[:first_sum], [int(total or 0) for total in row[first_sum:]]])
+        for row in by_sender.collect()
+    ]
+    sums = [sum(sender.sums[index] for sender in senders) for index in range(len(summed))]
+    return PutSurvey(senders, sums)
 
 
 def shared_numbers(puts: DataFrame) -> list[tuple[str, int, int]]:

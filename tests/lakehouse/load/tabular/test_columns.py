@@ -3,6 +3,7 @@
 import pytest
 from lakehouse.load.tables_of_puts import AT, column, rejected, table
 
+from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.load.read.put_tables import warn_of_duplicate_put_seq
 from clwl_spark.mq.text import limits
 
@@ -56,24 +57,69 @@ def test_a_topic_column_means_topics_whose_strings_are_kept():
 
 
 @pytest.mark.parametrize(
-    ("field", "values", "name", "expected"),
+    ("field", "values", "name", "is_suggested"),
     [
-        ("Sequence number", "1 1 1", "put_seq", None),
-        ("Sequence number", "1 2 1", "put_seq", None),
-        ("Sequence number", "1", "put_seq", None),
-        ("Sequence number", "7 9 12", "put_seq", [7, 9, 12]),
-        ("Type", "Datagram Request", "object_type", None),
-        ("Type", "8 1", "object_type", None),
-        ("Type", "Queue topic", "object_type", ["QUEUE", "TOPIC"]),
-        ("Group", "payments", "group_id", None),
-        ("Size", "large", "msg_length", None),
-        ("Size", "12", "msg_length", [12]),
+        ("Sequence number", "1 1 1", "put_seq", False),
+        ("Sequence number", "1 2 1", "put_seq", False),
+        ("Sequence number", "1", "put_seq", False),
+        ("Sequence number", "7 9 12", "put_seq", True),
+        ("Type", "Datagram Request", "object_type", False),
+        ("Type", "8 1", "object_type", False),
+        ("Type", "topic reply", "object_type", True),
+        ("Group", "payments", "group_id", False),
+        ("Size", "large", "msg_length", False),
+        ("Size", "12", "msg_length", True),
+        ("handle", "4 5", "open_id", True),
     ],
 )
-def test_a_vague_name_is_mapped_only_if_the_content_fits(field, values, name, expected):
-    file = puts(f"queue;{field}", *(f"A;{x}" for x in values.split()))
-    assert column(file, name) == (expected or [None] * len(values.split()))
-    assert file.unused == ([] if expected else [field])
+def test_a_vague_name_is_not_used_but_suggested_if_the_content_fits(
+    field, values, name, is_suggested
+):
+    rows = [f"A;{x}" for x in values.split()]
+    file = puts(f"queue;{field}", *rows)
+    assert (column(file, name), file.unused) == ([None] * len(rows), [field])
+    assert [f"{name}={field}" in x.message for x in file.warnings] == [True] * is_suggested
+    assert puts(f"queue;{field}", *rows, fields={name: ""}).warnings == []
+
+
+def test_a_vague_name_is_used_if_it_is_mapped_or_has_only_mqs_words():
+    file = puts("queue;Type;Size", "A;Queue;12", "B;topic;7", fields={"msg_length": "Size"})
+    assert column(file, "object_type") == ["QUEUE", "TOPIC"]
+    assert (column(file, "msg_length"), file.warnings) == ([12, 7], [])
+
+
+@pytest.mark.parametrize(
+    ("names", "row", "fields"),
+    [
+        ("queue;n", "A;500", {"count": "n"}),
+        ("queue;gap", "A;7s", {"interval": "gap"}),
+        ("queue;n", "A;5", {"per_open": "n"}),
+        ("queue;count;n", "A;500;5", {"per_group": "n"}),
+        ("queue;booked", "A;2026-09-15", {"put_date": "booked"}),
+    ],
+)
+def test_a_mapped_field_that_would_be_ignored_is_refused(names, row, fields):
+    with pytest.raises(UsageError, match=f"field {names.split(';')[-1]} "):
+        puts(names, row, fields=fields)
+
+
+def test_a_mapped_count_and_interval_start_at_the_put_time():
+    file = puts("queue;n;gap", "A;3;7s", fields={"count": "n", "interval": "gap"})
+    assert [x.second for x in column(file, "put_time")] == [0, 7, 14]
+
+
+def test_a_series_whose_puts_would_be_merged_as_copies_is_rejected():
+    rows = f"QM1;A;{AT};500;0s;ORD-1\nQM1;A;{AT};3;1s;ORD-2\nQM1;A;{AT};2;0s;\n"
+    file = table(f"{SERIES};MsgId\n{rows}")
+    assert (rejected(file), len(column(file, "qmgr"))) == ([2], 5)
+
+
+def test_a_reject_names_the_users_field_and_line():
+    rows = [f";{AT};A;", "QM1;soon;A;", f"QM1;{AT};no name;", f"QM1;{AT};A;tight", "QM1;;A;"]
+    text = "\n".join(["Host;Sent;Target;Mode", *rows, ""])
+    fields = {"qmgr": "Host", "put_time": "Sent", "object_name": "Target", "bind": "Mode"}
+    named = [(x.line, x.reason.split()[0]) for x in table(text, fields=fields).rejects]
+    assert named == [(2, "Host"), (3, "Sent"), (4, "Target"), (5, "Mode"), (6, "Sent")]
 
 
 def test_a_file_that_grew_keeps_its_mapping():
@@ -137,7 +183,7 @@ SERIES = "Queue Manager;Queue;Start;Count;Interval"
 
 
 def test_a_series_is_mapped_like_any_table_and_keeps_its_columns():
-    names = f"{SERIES};Size;Persistence;open_id;put_seq;Remark\n"
+    names = f"{SERIES};Msg Size;Persistence;open_id;put_seq;Remark\n"
     file = table(names + "QM1;A;23.10.2026 08:00;2;2 s;77;no;5;40;hello\n")
     assert [x.second for x in column(file, "put_time")] == [0, 2]
     given = [column(file, x) for x in ("msg_length", "persistent", "open_id", "put_seq")]

@@ -24,6 +24,8 @@ def calls(header, *values):
         (record(qmgr="A", target="Q", worker={"queue": "R"}), "object_name=target"),
         (record(sender="A", queue="Q", destination={"qmgr": "B"}), "qmgr="),
         (calls("Queue Name", "R"), "object_name=Queue Name"),
+        (calls("verb", "Put", "Get"), "operation=verb"),
+        (record(qmgr="A", destination="PARIS"), "object_name=destination"),
     ],
 )
 def test_a_doubtful_field_is_not_guessed(text, option):
@@ -58,7 +60,8 @@ def test_a_real_scope_is_read_and_a_missing_queue_is_rejected():
     [
         ("operation", "MQOPEN MQPUT MQGET MQPUT1 MQCLOSE", [1, 3]),
         ("Aufruf", "MQXF_GET MQXF_PUT", [1]),
-        ("verb", "Put Get", [0]),
+        ("operation", "Put Get", [0]),
+        ("action", "MQOPEN MQPUT", [1]),
         ("messaging.operation", "receive publish", [1]),
         ("operation", "MQGET", []),
         ("operation", "createOrder getPrice get", [0, 1, 2]),
@@ -70,6 +73,12 @@ def test_only_puts_are_loaded(header, values, puts):
     assert column(file, "object_name") == [f"Q{x}" for x in puts]
     assert sum(x.rows for x in file.warnings) == len(values.split()) - len(puts)
     assert not file.rejects
+
+
+def test_business_words_under_a_vague_name_drop_no_row():
+    file = table(calls("action", "OPEN", "SEND", "CLOSE"))
+    assert column(file, "object_name") == ["Q0", "Q1", "Q2"]
+    assert "operation=action" in file.warnings[0].message
 
 
 def test_an_unknown_call_is_rejected_unless_the_column_is_unmapped():
