@@ -213,6 +213,7 @@ built from. Columns that mean the same in several views are [described once](#sh
 _GATES: Final = """\
 These are the built-in gates, defined in `conf/gates`. A snapshot that fails an `error` gate is
 quarantined; a `warn` gate only reports. See [how to use and add gates](../how-to/validate.md).
+Your assertions run as gates too, and have [verdicts of their own](validation.md#shares-and-limits).
 
 If a gate fails, `clwl validate --explain` prints its reason and its remedy with the offending rows.
 `clwl lint --rules` lists them for all the gates that `clwl lint` runs."""
