@@ -15,6 +15,7 @@ import pyarrow as pa
 from pyspark.errors import PySparkException
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as F
+from pyspark.sql.types import NumericType
 
 from clwl_spark.errors import EngineError, InputError, UsageError
 from clwl_spark.snapshots.inspection import Inspection, inspect_snapshots
@@ -59,6 +60,7 @@ class UserTable:
             can also be timestamps.
         labels: the user's name of each column.
         unclear_flags: the columns in which 0 and 1 can be flags or MQ's constants.
+        numeric: the columns whose type was a number.
         zone: the time zone that is stated with its time column.
     """
 
@@ -66,6 +68,7 @@ class UserTable:
     texts: pa.Table | DataFrame
     labels: Mapping[str, str]
     unclear_flags: Collection[str]
+    numeric: Collection[str]
     zone: tzinfo | None
 
     @property
@@ -127,6 +130,7 @@ def name_columns(
             _as_texts(name, opened[name], match.labels),
             match.labels,
             match.unclear_flags,
+            _numeric_columns(opened[name], match.labels),
             match.zone,
         )
         for name, match in matches.items()
@@ -152,6 +156,17 @@ def _catalog_table(spark: SparkSession, name: str) -> DataFrame:
 def _labels(rows: Frame | pa.Table) -> list[str]:
     labels = rows.column_names if isinstance(rows, pa.Table) else rows.columns
     return list(map(str, labels))
+
+
+def _numeric_columns(rows: Frame | pa.Table, labels: Mapping[str, str]) -> list[str]:
+    if isinstance(rows, DataFrame):
+        numeric = [field.name for field in rows.schema if isinstance(field.dataType, NumericType)]
+    elif isinstance(rows, pd.DataFrame):
+        numeric = _labels(rows.select_dtypes("number"))
+    else:
+        types = (pa.types.is_integer, pa.types.is_floating, pa.types.is_decimal)
+        numeric = [field.name for field in rows.schema if any(fits(field.type) for fits in types)]
+    return [column for column, label in labels.items() if label in numeric]
 
 
 def _as_texts(name: str, rows: Frame | pa.Table, labels: Mapping[str, str]) -> pa.Table | DataFrame:
@@ -193,7 +208,7 @@ def read_whole(table: UserTable) -> CleanRows:
         raise InputError(
             f"table '{table.table.name}' has rows of several snapshots; filter it by snapshot_id"
         )
-    return clean_rows(table.table, texts, table.labels, table.unclear_flags)
+    return clean_rows(table.table, texts, table.labels, table.unclear_flags, table.numeric)
 
 
 def checked_frames(source: TableSource, opened: Collection[UserTable], snapshot: str) -> Inspection:

@@ -245,7 +245,9 @@ class TableHistory:
         texts = texts.take(pa.array(list(chain(*chosen)), pa.int64()))
         texts = texts.append_column(AS_OF, cells)
         table = self._table
-        rows, invalid = clean_rows(table.table, texts, table.labels, table.unclear_flags)
+        rows, invalid = clean_rows(
+            table.table, texts, table.labels, table.unclear_flags, table.numeric
+        )
         offsets = accumulate(map(len, chosen), initial=0)
         for time, offset, own in zip(times, offsets, chosen, strict=False):
             self.stated[time] = stated_columns(table.table, texts.slice(offset, len(own)))

@@ -176,9 +176,16 @@ class CleanRows(NamedTuple):
 
 
 def clean_rows(
-    table: Table, texts: pa.Table, labels: Labels, unclear_flags: Collection[str] = ()
+    table: Table,
+    texts: pa.Table,
+    labels: Labels,
+    unclear_flags: Collection[str],
+    numeric: Collection[str],
 ) -> CleanRows:
-    """Convert columns of text, which have clwl's names, to the rows that a lake stores."""
+    """Convert columns of text, which have clwl's names, to the rows that a lake stores.
+
+    `numeric` has the columns whose type was a number before they became text.
+    """
     invalid_rows = partial(_invalid_rows, table, labels)
     invalid_flags = []
     if IS_DELETED in texts.column_names:
@@ -188,6 +195,10 @@ def clean_rows(
         invalid_flags = list(invalid_rows(texts, IS_DELETED, reasons))
         texts = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
     texts = without_blank_rows(texts, _TIMES)
+    if table.name in STATUS_TABLES and c.REMOTE_QMGR in texts.column_names:
+        # Without a partner, the channel's name shows it. A partner `n/a` would match no channel.
+        partners = pc.if_else(is_null_text(texts[c.REMOTE_QMGR]), "", texts[c.REMOTE_QMGR])
+        texts = texts.set_column(texts.column_names.index(c.REMOTE_QMGR), c.REMOTE_QMGR, partners)
     rows, invalid = convert_values(table, texts, labels, are_names_checked=True)
     invalid += invalid_flags
     if ENDED in texts.column_names:
@@ -199,7 +210,7 @@ def clean_rows(
             is_shown = reduce(pc.or_, (_has_value(rows[column]) for column in columns))
             types = pc.coalesce(types, pc.if_else(is_shown, queue_type, None))
         rows = rows.set_column(rows.column_names.index(c.QTYPE), c.QTYPE, types)
-    for column, is_invalid, reason in _row_faults(table, texts, rows):
+    for column, is_invalid, reason in _row_faults(table, texts, rows, numeric):
         invalid += invalid_rows(texts, column, pc.if_else(is_invalid, reason, None))
     for column in unclear_flags:
         is_number = pc.match_substring_regex(texts[column], r"^\s*[01](\.0)?\s*$")
@@ -316,7 +327,7 @@ def _row_text(
 
 
 def _row_faults(
-    table: Table, texts: pa.Table, rows: pa.Table
+    table: Table, texts: pa.Table, rows: pa.Table, numeric: Collection[str]
 ) -> Iterator[tuple[str, pa.ChunkedArray, str]]:
     """Yield the checks that need more than a stored cell: the column, who fails, and why."""
     yield (
@@ -338,6 +349,12 @@ def _row_faults(
             _is_empty(_cells(texts, c.STATUS)),
             "has no status; write INACTIVE for a channel that is idle",
         )
+        # So would one whose status has a name that matches no channel.
+        for column in among((c.QMGR, c.CHANNEL, c.REMOTE_QMGR), texts.column_names):
+            cells = texts[column]
+            yield column, pc.and_(_has_value(cells), is_null_text(cells)), "is a word for null"
+            if column in numeric:
+                yield column, pc.invert(_is_empty(cells)), "is a number; supply the name as text"
     if channel_type := CHANNEL_TYPES.get(table.name):
         column = Column(c.CHLTYPE, "string", "", check=f"chltype = '{channel_type}'")
         parse = _parser(table, column, are_names_checked=False)

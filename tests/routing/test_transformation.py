@@ -87,6 +87,9 @@ def _topology_of(spark, cases, snapshot):
         for table, rows in merged_tables(cases).items()
         if table != "snapshots" and (own := [x for x in rows if x["snapshot_id"] == name])
     }
+    # A lake's null status is INACTIVE, which a user's table must state.
+    if "channel_status" in tables:
+        tables["channel_status"] = tables["channel_status"].fillna("INACTIVE", "status")
     valid_from = snapshot["valid_from"].isoformat()
     return _as_checked(cw.topology(tables, name=name, valid_from=valid_from))
 

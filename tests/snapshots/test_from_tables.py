@@ -100,6 +100,7 @@ def test_every_layout_gives_the_same_rows(tmp_path, files):
         ({"channel_status.csv": f"{CHANNEL}\nQM1,TO.QM2,CLUSSDR,QM2\n"}, "no column 'status'"),
         ({"channel_status.csv": f"{CHANNEL},status\nQM1,TO.QM2,CLUSSDR,QM2,\n"}, "no status"),
         ({"channel_status.csv": f"{CHANNEL},status\nQM1,TO.QM2,CLUSSDR,QM2,n/a\n"}, "no status"),
+        ({"channel_status.csv": f"{CHANNEL},status\nQM1,NaN,CLUSSDR,QM2,STOPPED\n"}, "for null"),
         ({"cluster_channels.csv": "qmgr,channel,cluster,usedlq\nQM1,A,C,0\n"}, "1 = NO"),
         ({"queues.csv": f"{QUEUES}QM3,CUT"}, "line 4"),
         ({"queues.csv": QUEUES.replace("NA", '"NA')}, "line 3"),
@@ -203,10 +204,20 @@ def test_a_quoted_blank_is_not_null_and_a_mapped_header_is_found_below_a_title(t
     assert [row["deadq"] for row in rows] == ["", None]
 
 
-def test_a_status_without_a_partner_gets_the_owners_of_its_channel():
+def test_a_status_whose_channel_has_become_a_number_is_invalid():
+    status = {"qmgr": ["QM1"], "channel": 7, "chltype": "CLUSSDR", "status": "RETRYING"}
+    rows = pd.DataFrame(status).assign(remote_qmgr=float("nan"))
+    for table in (rows, pa.Table.from_pandas(rows)):
+        with pytest.raises(InvalidRowsError) as raised:
+            cleaned({"channel_status": table})
+        assert [row.column for row in raised.value.rows] == ["channel"]
+
+
+@pytest.mark.parametrize("partner", [" ", None, "n/a"])
+def test_a_status_without_a_partner_gets_the_owners_of_its_channel(partner):
     channels = {"qmgr": ["QM2", "QM3", "QM4"], "channel": ["TO.QM2", "ALL", "ALL"], "cluster": "C"}
     status = {"qmgr": "QM1", "channel": ["TO.QM2", "ALL"], "chltype": "MQCHT_CLUSSDR"}
-    status |= {"RQMNAME": " ", "status": "RETRYING"}
+    status |= {"RQMNAME": partner, "status": "RETRYING"}
     tables = {"cluster_channels": pd.DataFrame(channels), "channel_status": pd.DataFrame(status)}
     rows = snapshot_rows(name_columns(tables, {}, ()), "S")["channel_status"].to_pylist()
     partners = {(row["channel"], row["remote_qmgr"]) for row in rows}
