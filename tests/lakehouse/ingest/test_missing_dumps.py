@@ -148,7 +148,7 @@ def test_frames_keep_a_queue_manager_that_a_status_names(lake):
     status = {"qmgr": "SHOP", "channel": "K.WEST", "chltype": "CLUSSDR", "remote_qmgr": "WEST"}
     tables = {
         "queue_managers": pd.DataFrame({"qmgr": ["SHOP", "HUB", "EAST"]}),
-        "channel_status": pd.DataFrame([status]),
+        "channel_status": pd.DataFrame([status | {"status": "INACTIVE"}]),
     }
     # The others have lost their channels and queues, which they keep too.
     gaps = dict.fromkeys(["SHOP", "HUB", "EAST"], "CUT") | {"WEST": "MISSING"}
