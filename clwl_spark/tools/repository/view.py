@@ -308,7 +308,8 @@ class _Repository:
 
         history = self._history(objects, DEFAULT_OBSERVER)
         history = history.where(F.col(c.QMGR).isin(sorted({key.qmgr for key in keys})))
-        ingested = dict(history.groupBy(c.QMGR).agg(F.collect_set(_POSITION)).collect())
+        by_owner = history.groupBy(c.QMGR).agg(F.collect_set(_POSITION).alias(_POSITION))
+        ingested = {row[c.QMGR]: row[_POSITION] for row in by_owner.collect()}
         named = history.where(F.col(objects.name_column).isin(sorted({key.name for key in keys})))
         rows = collect_dicts(named.select(_POSITION, *objects.key_columns, *objects.attributes))
         definitions_at = {

@@ -99,7 +99,7 @@ def read_separation(
 
 
 def _busiest_lines(qmgr: str, lines: Mapping[Line, set[str]], limit: int) -> Iterator[Row]:
-    on_xmitq = defaultdict(set)
+    on_xmitq: dict[str, set[str]] = defaultdict(set)
     for line, queues in lines.items():
         on_xmitq[line.xmitq] |= queues
 
@@ -119,8 +119,8 @@ def _busiest_lines(qmgr: str, lines: Mapping[Line, set[str]], limit: int) -> Ite
 def _neighbours(lines: Mapping[Line, set[str]], question: SeparationQuestion) -> list[Row]:
     """List who shares a channel or transmission queue with each queue, busiest lines first."""
     lines_of = defaultdict(list)
-    on_xmitq = defaultdict(set)
-    on_channel = defaultdict(set)
+    on_xmitq: dict[str, set[str]] = defaultdict(set)
+    on_channel: dict[Line | str, set[str]] = defaultdict(set)
     for line, queues in lines.items():
         on_xmitq[line.xmitq] |= queues
         on_channel[_channel_of(line)] |= queues

@@ -250,7 +250,7 @@ def _nearest_topics(
 
     Any of a topic's definitions can have that string.
     """
-    nearest = {}
+    nearest: dict[str, str] = {}
     for above in strings_above(string):
         nearest |= {topic.cluster: above for topic in topics if above in topic.values(c.TOPICSTR)}
     if not nearest:
@@ -258,7 +258,8 @@ def _nearest_topics(
             f"no cluster topic at or above '{string}' in snapshot {snapshot_id}, so publications "
             "to it stay on the local queue manager. Omit --topic to see all cluster topics"
         )
-    return [topic for topic in topics if nearest.get(topic.cluster) in topic.values(c.TOPICSTR)]
+    in_reach = [topic for topic in topics if topic.cluster in nearest]
+    return [topic for topic in in_reach if nearest[topic.cluster] in topic.values(c.TOPICSTR)]
 
 
 def _conflicts(topic: ClusterTopic, snapshot_id: str) -> Iterator[Row]:
