@@ -443,8 +443,9 @@ rules:
     remedy: Add an identical definition on a second queue manager.
     runs_on: any
     sql: |
-      SELECT topic, cluster, 'only ' || MIN(qmgr) AS detail
-      FROM topics WHERE cluster <> '' GROUP BY topic, cluster HAVING COUNT(DISTINCT qmgr) = 1
+      SELECT t.topic, t.cluster, 'only ' || MIN(t.qmgr) AS detail
+      FROM topics t JOIN members m ON m.cluster = t.cluster AND m.qmgr = t.qmgr
+      GROUP BY t.topic, t.cluster HAVING COUNT(DISTINCT t.qmgr) = 1
   - id: topic-host-is-repository
     kind: lint
     severity: warn

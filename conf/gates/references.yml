@@ -146,6 +146,7 @@ rules:
         AND NOT EXISTS (SELECT 1 FROM cluster_channels k
                         WHERE k.channel = s.channel AND k.qmgr = s.remote_qmgr)
   - id: queue-outside-its-cluster
+    kind: lint
     severity: warn
     title: A queue is shared only in clusters that its queue manager belongs to.
     why: >-
@@ -158,6 +159,7 @@ rules:
       FROM queues q LEFT JOIN members m ON m.cluster = q.cluster AND m.qmgr = q.qmgr
       WHERE q.cluster <> '' AND m.qmgr IS NULL
   - id: topic-outside-its-cluster
+    kind: lint
     severity: warn
     title: A topic is shared only in clusters that its queue manager belongs to.
     why: Otherwise no cluster channel reaches the topic's host.

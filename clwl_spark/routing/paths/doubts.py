@@ -9,7 +9,7 @@ from functools import partial
 from clwl_spark.mq import commands
 from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType
+from clwl_spark.mq.vocabulary import ObjectType, PlanKind, QueueType, Reach, Via
 from clwl_spark.routing.paths.caches import DISPLAYED_BY, STALE_CACHE, StaleRecord, deleted_objects
 from clwl_spark.routing.paths.failed_puts import not_ingested_ending
 from clwl_spark.routing.paths.model import Ending, Hop, unknown_ending
@@ -17,6 +17,7 @@ from clwl_spark.routing.paths.network import Network, capture_advice
 from clwl_spark.routing.paths.put_plans import PlannedPut, topic_string
 from clwl_spark.routing.paths.queues import delivery_ending
 from clwl_spark.routing.paths.repositories import cached_rows, find_isolation, repository_receivers
+from clwl_spark.routing.paths.topics import topic_and_ancestors
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.default_view import filter_mark
 from clwl_spark.snapshots.sharing_groups import disputed_columns
@@ -33,6 +34,7 @@ def routing_doubts(network: Network, hop: Hop, *, has_exit: bool) -> Iterator[En
     yield from _unjoined_host_doubts(network, hop)
     yield from _stale_cache_doubts(network, hop)
     yield from _local_qremote_doubts(network, hop)
+    yield from _unshared_topic_doubts(network, hop)
     if network.snapshot.groups:
         yield from _disputed_queue_doubts(network, hop)
         yield from _receiving_member_doubts(network, hop)
@@ -142,6 +144,30 @@ def _local_qremote_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
             text = f"QREMOTE {name} on {qmgr} has {setting}, which MQ may reject with 2087"
             fix = f"test it with amqsput {name} {qmgr}, or replace it by a QALIAS"
             yield unknown_ending(qmgr, "RQMNAME", name, text, fix)
+
+
+def _unshared_topic_doubts(network: Network, hop: Hop) -> Iterator[Ending]:
+    """Yield a doubt if a publication's topic is shared in a cluster that its host is not in."""
+    put = hop.place
+    topic = topic_string(hop.plan)
+    if topic is None or put.via == Via.CLUSTER or put.scope == Reach.QMGR:
+        return
+    clusters = network.snapshot.clusters
+    above = network.snapshot.lookup(TOPICS, c.TOPICSTR, topic_and_ancestors(topic))
+    # A working cluster topic at or above the string shares the publication anyway.
+    if any(row[c.CLUSTER] in clusters(put.qmgr) & clusters(row[c.QMGR]) for row in above):
+        return
+    for row in above:
+        host, name, cluster = row[c.QMGR], row[c.TOPIC], row[c.CLUSTER]
+        is_outside = cluster and cluster not in clusters(host) and network.has_all_channels(host)
+        if is_outside and clusters(host) & clusters(put.qmgr):
+            text = (
+                f"topic {name} on {host} is shared in {cluster}, but {host} has no CLUSRCVR in "
+                "that cluster, so publications reach no subscriber on another queue manager"
+            )
+            alter = commands.alter("TOPIC", name, CLUSTER=min(clusters(host) & clusters(put.qmgr)))
+            fix = f"if the name is misspelled, run {alter} on {host}"
+            yield unknown_ending(host, "TOPIC_OUTSIDE_ITS_CLUSTER", name, text, fix)
 
 
 def _disputed_queue_doubts(network: Network, hop: Hop) -> Iterator[Ending]:

@@ -17,6 +17,11 @@ from clwl_spark.tables import TOPICS
 from clwl_spark.tables import columns as c
 
 
+def topic_and_ancestors(topic: str) -> list[str]:
+    """Return "", "a" and "a/b" for the topic string "a/b"."""
+    return ["", *accumulate(topic.split("/"), "{}/{}".format)]
+
+
 def topics_above(network: Network, arrival: Arrival) -> list[Row]:
     """Return the topic objects that a publication inherits from, the nearest first."""
 
@@ -25,8 +30,7 @@ def topics_above(network: Network, arrival: Arrival) -> list[Row]:
         tie_breakers = (topic[c.TOPIC], topic[c.CLUSTER] or "", topic[c.QMGR])
         return -len(topic[c.TOPICSTR]), is_remote, tie_breakers
 
-    # For "a/b", these are "", "a" and "a/b".
-    prefixes = ["", *accumulate(arrival.topic.split("/"), "{}/{}".format)]
+    prefixes = topic_and_ancestors(arrival.topic)
     clusters = network.snapshot.clusters(arrival.qmgr)
     visible = [
         topic
