@@ -22,9 +22,16 @@ from clwl_spark.tables.timestamps import to_epoch_micros
 _PROPERTY: Final = "null_open_id"
 
 
+def stated_handles(lake: Lake) -> NullOpenId | None:
+    """Return the value of `null_open_id` that the user has stated for a lake, if any."""
+    if lake_semantics(lake).shares_null_opens:
+        return NullOpenId.SHARED
+    stored = lake.read_property(_PROPERTY)
+    return NullOpenId(stored) if stored else None
+
+
 def are_handles_stated(lake: Lake) -> bool:
-    """Return whether the user has stated `null_open_id` for a lake."""
-    return bool(lake.read_property(_PROPERTY)) or lake_semantics(lake).shares_null_opens
+    return stated_handles(lake) is not None
 
 
 def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOptions:

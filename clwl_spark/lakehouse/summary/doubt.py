@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from clwl_spark.mq.text import plurals
+from clwl_spark.routing.paths.readings import verdict_on_readings
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row
 
@@ -42,6 +43,7 @@ class DoubtKind(StrEnum):
     NOT_ROUTED = "NOT_ROUTED"
     ASSUMED_BINDING = "ASSUMED_BINDING"
     UNSTATED_HANDLES = "UNSTATED_HANDLES"
+    UNKNOWN_CHOICE = "UNKNOWN_CHOICE"
     NOT_CHECKED = "NOT_CHECKED"
     FAILED_GATES = "FAILED_GATES"
 
@@ -152,7 +154,10 @@ def assess(counted: Assessment | None, doubts: Sequence[Doubt]) -> Assessment:
 
     if counted is None:
         return Assessment(Verdict.UNKNOWN, text)
-    if counted.verdict == Verdict.HARM:
+    # Under some reading of a doubt, a message does not arrive.
+    verdict = verdict_on_readings(holds_in_all=False, holds_in_some=counted.verdict != Verdict.HARM)
+    if verdict == Verdict.HARM:
         return replace(counted, summary=f"{counted.summary} In addition, {text}")
-    summary = f"{text} If the counts are right, {counted.summary}"
-    return replace(counted, verdict=Verdict.UNKNOWN, summary=summary)
+    return replace(
+        counted, verdict=verdict, summary=f"{text} If the counts are right, {counted.summary}"
+    )

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
+from clwl_spark.lakehouse.choices.doubtful import guessed_failures
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
 from clwl_spark.lakehouse.coverage.periods import SourceKind
 from clwl_spark.lakehouse.events.differences import harmed_shares
@@ -39,25 +40,20 @@ def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
         *_in_repeated_hours(inquiry, doubts),
         *_under_undated_dumps(inquiry),
         *_in_holes(inquiry),
+        *guessed_failures(inquiry.risks, inquiry.open_failures),
     ):
         guessed[count._replace(messages=0)] += count.messages
     if not guessed:
         return 0.0
     # A message can rest on several guesses, which must not outweigh the failures of others.
     return sum(
-        min(count.messages, guessed[count._replace(messages=0)])
-        for count in _open_failures(inquiry)
+        min(count.messages, guessed[count._replace(messages=0)]) for count in inquiry.open_failures
     )
-
-
-def _open_failures(inquiry: Inquiry) -> list[EndingCount]:
-    accepted = set(inquiry.accepted)
-    return [count for count in inquiry.failures if count not in accepted]
 
 
 def _failures_during(inquiry: Inquiry, span: TimeSpan) -> list[EndingCount]:
     is_whole = inquiry.span & span == inquiry.span
-    return _open_failures(inquiry if is_whole else Inquiry(inquiry.context.during(span)))
+    return (inquiry if is_whole else Inquiry(inquiry.context.during(span))).open_failures
 
 
 def _in_repeated_hours(inquiry: Inquiry, doubts: Sequence[Doubt]) -> Iterator[EndingCount]:
@@ -95,7 +91,7 @@ def _under_undated_dumps(inquiry: Inquiry) -> Iterator[EndingCount]:
     if not disputed:
         return
     heads = {head.snapshot_id: head for head in snapshot_catalog(inquiry.lake).ordered}
-    for count in _open_failures(inquiry):
+    for count in inquiry.open_failures:
         capture = heads.get(count.snapshot_id)
         while capture and capture.base in heads:
             capture = heads[capture.base]

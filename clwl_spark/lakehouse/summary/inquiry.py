@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
+from clwl_spark.lakehouse.choices.risks import Risk, find_risks
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import (
     CompletedHops,
@@ -17,6 +18,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.coverage.periods import SourcePeriod
 from clwl_spark.lakehouse.coverage.reading import read_coverage
+from clwl_spark.lakehouse.runs.stated_handles import stated_handles
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt
 from clwl_spark.lakehouse.summary.faults import with_traced_faults
@@ -26,7 +28,7 @@ from clwl_spark.routing.plans.class_counts import Collect, by_class
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import STORED_DOUBTS
+from clwl_spark.tables import HOPS, SNAPSHOTS, STORED_DOUBTS
 from clwl_spark.tables.account import FOUND_AT
 from clwl_spark.time_options import TimeSpan
 
@@ -139,6 +141,20 @@ class Inquiry:
         """The failures that the daily job's --accept covers."""
         # `tolerance.values` has the values of --accept. Without any, the query is saved.
         return self.tolerance.accepted(self.failures) if self.tolerance.values else []
+
+    @cached_property
+    def open_failures(self) -> list[EndingCount]:
+        """The failures that are not accepted."""
+        accepted = set(self.accepted)
+        return [count for count in self.failures if count not in accepted]
+
+    @cached_property
+    def risks(self) -> list[Risk]:
+        """The ways in which messages would fail on the routes that their choices had."""
+        lake = self.whole_lake
+        if not (lake.exists(HOPS.name) and lake.exists(SNAPSHOTS.name)):
+            return []
+        return find_risks(self.counts, lake, self.context.rule_set(), stated_handles(lake))
 
     def tolerates(self, rejected: int, rows: int) -> bool:
         """Return whether the rejected rows of a file or run are within `max_rejected_share`.

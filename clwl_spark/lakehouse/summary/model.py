@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess, by_urgency, of_kind
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.paths.model import Ending, Fault
+from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row, json_list, optional_json, sum_by
 from clwl_spark.tables.timestamps import format_timestamp
@@ -111,23 +112,22 @@ class Account:
         if counted and counted.verdict == Verdict.HARM and assumes_binding:
             text = f"the bind option was not recorded. If DEFBIND applies, {counted.summary}"
             counted = Assessment(Verdict.UNKNOWN, text)
-        if counted and self._is_harm_in_doubt:
-            counted = replace(counted, verdict=Verdict.UNKNOWN)
+        if counted and counted.verdict == Verdict.HARM and self.dispositions:
+            counted = replace(counted, verdict=self._undelivered.verdict(at_most=0))
         return assess(counted, doubts)
 
     @property
-    def _is_harm_in_doubt(self) -> bool:
-        """Whether every message that counts as undelivered may have arrived after all.
+    def _undelivered(self) -> Extent:
+        """The failures that are not accepted, without and with those that rest on a guess.
 
-        That is so if each depends on a guess, such as an assumed time zone.
+        A guess can be a simulated choice, an assumed time zone or the time of a change.
         """
-        sizes = [doubt.size or 0 for doubt in self.doubts if doubt.may_have_arrived]
-        harmed = _harmed(self.dispositions or DispositionCounts())
-        if not (harmed and (sizes or self.guessed_harm)):
-            return False
-        # The `sizes` include accepted failures, and `guessed_harm` does not.
-        is_all_guessed = 0 < _harmed(self._not_accepted) <= round(self.guessed_harm)
-        return is_all_guessed or round(sum(sizes) + self.guessed_harm) >= harmed
+        most = max(_harmed(self._not_accepted), 1)
+        # The sizes include accepted failures, and `guessed_harm` does not.
+        sizes = sum(doubt.size or 0 for doubt in self.doubts if doubt.may_have_arrived)
+        accepted = _harmed(self.dispositions or DispositionCounts()) - most
+        guessed = round(self.guessed_harm + max(sizes - max(accepted, 0), 0))
+        return Extent(max(most - guessed, 0), most)
 
     @property
     def _counted(self) -> Assessment | None:

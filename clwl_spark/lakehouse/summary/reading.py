@@ -14,7 +14,6 @@ from clwl_spark.lakehouse.context import TRAFFIC_TABLES
 from clwl_spark.lakehouse.counts.covered_period import period_of_totals
 from clwl_spark.lakehouse.summary import (
     first_capture,
-    handles,
     holes,
     inherited,
     loads,
@@ -30,6 +29,7 @@ from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt,
 from clwl_spark.lakehouse.summary.guesses import count_guessed_harm
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.model import Account
+from clwl_spark.lakehouse.summary.unknown_choices import unknown_choices
 from clwl_spark.lakehouse.summary.unplaced import unplaced_changes
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
@@ -81,7 +81,8 @@ PERIOD_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.REPEATED_HOUR: loads.repeated_hours,
     DoubtKind.BEFORE_FIRST_CAPTURE: first_capture.puts_before_first_capture,
     DoubtKind.ASSUMED_BINDING: records.assumed_binding,
-    DoubtKind.UNSTATED_HANDLES: handles.unstated_handles,
+    DoubtKind.UNSTATED_HANDLES: partial(unknown_choices, kind=DoubtKind.UNSTATED_HANDLES),
+    DoubtKind.UNKNOWN_CHOICE: partial(unknown_choices, kind=DoubtKind.UNKNOWN_CHOICE),
 }
 """The cost of these grows with the period, so a job runs them only for its own."""
 

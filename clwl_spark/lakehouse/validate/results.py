@@ -141,6 +141,7 @@ class ValidationReport:
         period: the puts that were checked; None for a snapshot.
         arrivals: how those puts end; None unless the outcomes were checked.
         doubts: why those endings may be wrong, for a batch without a lake.
+        guessed_harm: the messages of such a batch that fail only by a simulated choice.
     """
 
     validation_id: str
@@ -159,6 +160,7 @@ class ValidationReport:
     period: CoveredPeriod | None = None
     arrivals: Arrivals | None = None
     doubts: tuple[str, ...] = ()
+    guessed_harm: float = 0.0
 
     @classmethod
     def of(

@@ -3,18 +3,20 @@
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, Final
 
 import structlog
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.choices.doubtful import doubtful_puts, guessed_failures
+from clwl_spark.lakehouse.choices.risks import find_risks
+from clwl_spark.lakehouse.counts.dispositions import sum_dispositions
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.ingest.file_gaps import describe_gaps
-from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
+from clwl_spark.lakehouse.runs.stated_handles import stated_handles
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.summary.handles import handle_doubts, may_have_lost_routes
 from clwl_spark.lakehouse.validate.batch import FOLLOWED_GATE, Batch
 from clwl_spark.lakehouse.validate.gx_project import open_project
 from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, ValidationReport
@@ -25,15 +27,20 @@ from clwl_spark.lakehouse.validate.validate import (
 )
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.text.plurals import counted, plural
+from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.routing.router import Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
 from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.require import check_column_types
 from clwl_spark.tables.routing import OUTCOME_RESULTS
+
+_STATE_HANDLES: Final = 'Add a column `bind` or `open_id`, or pass null_open_id="own" or "shared"'
+_RECORD_ROUTES: Final = "If MQ has recorded their routes, add the column `recorded_route`"
 
 
 def gate_settings(
@@ -79,8 +86,10 @@ def check_outcomes(batch: Batch, options: ValidationSettings) -> ValidationRepor
         # The gates read the outcomes several times, and each read would route them again.
         batch = replace(batch, router=router, results=checkpoint(results))
         report = run_gates_on_batch(batch, options)
-        if assess_batch(report).verdict == Verdict.OK:
-            report = replace(report, doubts=_gap_doubts(batch) or _handle_doubts(batch))
+        # The rows of a batch that fails its gates need not be a draw at all.
+        if batch.has_hops and not (report.failed or report.broken):
+            report = _with_unknown_choices(report, batch)
+        report = replace(report, doubts=(*_gap_doubts(batch), *report.doubts))
     options.project.publish(report)
     _log_unevaluated_gates(report, options)
     return report
@@ -104,22 +113,33 @@ def _gap_doubts(batch: Batch) -> tuple[str, ...]:
     return tuple(f"{gap}. Correct the files" for gap in gaps)
 
 
-def _handle_doubts(batch: Batch) -> tuple[str, ...]:
-    source = batch.router.snapshots.source
-    is_stated = batch.router.options.wanted.null_open_id or are_handles_stated(Lake.of(source))
-    if is_stated or not may_have_lost_routes(source):
-        return ()
+def _with_unknown_choices(report: ValidationReport, batch: Batch) -> ValidationReport:
+    """Add the doubts about choices that were only simulated, and the failures that rest on them."""
+    router = batch.router
+    stated = router.options.wanted.null_open_id or stated_handles(Lake.of(router.snapshots.source))
     batch = batch.as_routed()
     lake = Lake.of(batch.with_later_plans(batch.with_endings(batch.tables())))
-    doubts = handle_doubts(Counts.of_detail(lake), lake, batch.router.plans().rule_set)
-    remedy = 'Add a column `bind` or `open_id`, or pass null_open_id="own" or "shared"'
-    return tuple(f"{doubt.detail}. {remedy}" for doubt in doubts)
+    counts = Counts.of_detail(lake)
+    risks = find_risks(counts, lake, router.plans().rule_set, stated)
+    if not risks:
+        return report
+    ends = sum_dispositions(counts, by_put=to_arrow).counts
+    failures = [count for count in ends if count.ending.is_harm]
+    known = {count.ending for count in ends if count.ending.is_unknown}
+    doubts = [
+        f"{puts.detail}. {_STATE_HANDLES if puts.is_unstated else _RECORD_ROUTES}"
+        for puts in doubtful_puts(risks, failures, known)
+    ]
+    guessed = sum(failure.messages for failure in guessed_failures(risks, failures))
+    return replace(report, doubts=tuple(doubts), guessed_harm=guessed)
 
 
 def assess_batch(report: ValidationReport) -> Assessment:
     """Return the daily job's verdict on a checked batch: whether its messages arrive."""
     arrivals = report.arrivals
-    if arrivals and arrivals.not_arrived:
+    harmed = arrivals.not_arrived if arrivals else 0
+    undelivered = Extent(round(harmed - report.guessed_harm, 6), harmed)
+    if arrivals and undelivered.verdict(at_most=0) == Verdict.HARM:
         amount = f"{arrivals.not_arrived:,.0f} of {counted(arrivals.messages, 'message')}"
         verb = plural(round(arrivals.messages), "does", "do")
         return Assessment(Verdict.HARM, f"{amount} {verb} not arrive.")

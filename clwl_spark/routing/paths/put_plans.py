@@ -4,7 +4,7 @@ Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from fractions import Fraction
 from functools import lru_cache
 from itertools import groupby
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.algorithm.shares import Route, long_run_shares
-from clwl_spark.mq.algorithm.transmit import current_xmitq
+from clwl_spark.mq.algorithm.transmit import TransmissionQueues, current_xmitq
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.mq.vocabulary import FailedStep, ObjectType, PlanKind, Via
 from clwl_spark.routing.planning.facts import add_sender_attributes, transmission_queues
@@ -175,12 +175,14 @@ class PutPlan:
         candidates: its rows of `route_candidates`, in route order.
         routes: as in `clwl explain --json`, a publication's copy by copy; empty if the put fails.
         clwlmruc: of the putting queue manager; None if there is no candidate.
+        xmitqs: its settings for cluster transmission queues, if there is a candidate.
     """
 
     plan: Row
     candidates: Sequence[Row]
     routes: Sequence[Row]
     clwlmruc: int | None = None
+    xmitqs: TransmissionQueues = field(default_factory=TransmissionQueues, compare=False)
 
 
 def plan_requests(
@@ -261,9 +263,10 @@ def _apply_rules(planner: Planner, draft: DraftPlans) -> Iterator[PutPlan]:
     for plan in plans:
         rows = sorted(candidates.get(plan[c.PLAN_ID], ()), key=candidate_order)
         sender = senders.get((plan[c.SNAPSHOT_ID], plan[c.QMGR]), {})
-        routes = _surviving_routes(rows, sender) if plan[c.REASON] == 0 else []
+        xmitqs = transmission_queues(sender)
+        routes = _surviving_routes(rows, sender, xmitqs) if plan[c.REASON] == 0 else []
         clwlmruc = sender.get(c.CLWLMRUC) if rows else None
-        yield PutPlan(plan, rows, routes, clwlmruc)
+        yield PutPlan(plan, rows, routes, clwlmruc, xmitqs)
 
 
 candidate_order: Final = itemgetter(*CANDIDATE_ORDER)
@@ -275,8 +278,9 @@ def surviving(candidates: Iterable[Row]) -> list[Row]:
     return [row for row in candidates if row[c.ELIMINATED_BY] is None]
 
 
-def _surviving_routes(candidates: Sequence[Row], sender: Row) -> list[Row]:
-    queues = transmission_queues(sender)
+def _surviving_routes(
+    candidates: Sequence[Row], sender: Row, queues: TransmissionQueues
+) -> list[Row]:
     copies = shares_by_choice(candidates, sender.get(c.CLWLMRUC, 1))
     return [
         {

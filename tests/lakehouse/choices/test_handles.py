@@ -1,10 +1,10 @@
-"""A result that depends on an application's open handle is in doubt until the handle is stated."""
+"""A result that depends on the host of a handle is in doubt, unless MQ has recorded that host."""
 
 import pandas as pd
 import pytest
 
 import clwl_spark as cw
-from clwl_spark.errors import LakeStateError
+from clwl_spark.errors import GateError, LakeStateError, UsageError
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -63,9 +63,9 @@ def daily(lake, tables, records, day="2026-12-07"):
     return lake.daily(tables, records, as_of=as_of, time_zone="UTC", feed="orders", period=day)
 
 
-def in_doubt(lake):
-    rows = lake.sql("SELECT qmgr, subject, size FROM doubts WHERE kind = 'UNSTATED_HANDLES'")
-    return {(qmgr, name): size for qmgr, name, size in rows.collect()}
+def in_doubt(lake, kind="UNSTATED_HANDLES"):
+    rows = lake.sql("SELECT * FROM doubts").collect()
+    return {(row.qmgr, row.subject): row.size for row in rows if row.kind == kind}
 
 
 def test_only_puts_that_a_kept_handle_would_strand_are_in_doubt(spark, tmp_path):
@@ -137,13 +137,11 @@ def test_a_gateway_that_loses_a_host_is_in_doubt_if_its_handle_is_older(spark, t
     ]
     with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
         assert daily(lake, tables, pd.concat(records)).verdict == "unknown"
-        assert in_doubt(lake) == {("APP", "VIA.EARLY"): 76}
+        assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "VIA.EARLY"): 76}
 
 
-@pytest.mark.parametrize(
-    ("stated", "verdict"), [pytest.param("shared", "harm", marks=pytest.mark.core), ("own", "ok")]
-)
-def test_the_setting_settles_the_doubt_and_is_remembered(spark, tmp_path, stated, verdict):
+@pytest.mark.parametrize(("stated", "verdict"), [("shared", "unknown"), ("own", "ok")])
+def test_the_setting_settles_what_is_unstated_and_is_remembered(spark, tmp_path, stated, verdict):
     place = tmp_path / "lake"
     with cw.lake(place, create=True, spark=spark) as lake:
         assert daily(lake, outage(), puts()).verdict == "unknown"
@@ -158,6 +156,72 @@ def test_the_setting_settles_the_doubt_and_is_remembered(spark, tmp_path, stated
         pytest.raises(LakeStateError, match="null_open_id"),
     ):
         lake.route()
+
+
+@pytest.mark.core
+def test_a_stated_handle_is_in_doubt_whichever_host_the_draw_has_given_it(spark, tmp_path):
+    senders = ["FIRST", "SECOND", "SHOWN", "REOPENED", "GROUP", "WELL"]
+    tables = history(estate(START, senders), estate(FAILURE, senders, down=senders[:-1]))
+    records = [
+        *(puts(sender, open_id=1) for sender in ("FIRST", "SECOND", "WELL")),
+        puts("SECOND", start="2026-12-07T07:00Z", count=1, bind="NOT_FIXED"),
+        puts("SHOWN", count=1, open_id=1, recorded_route="SHOWN>H2"),
+        puts("SHOWN", start="2026-12-07T09:00Z", open_id=1),
+        puts("REOPENED", open_id=[1] * 24 + [2] * 76),
+        puts("GROUP", bind="ON_GROUP", group_id=b"1" * 24),
+    ]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        result = daily(lake, tables, pd.concat(records).astype({"open_id": "Int64"}))
+        assert result.verdict == "unknown"
+        assert result.to_json()["progress"]["waiting"] > 0
+        stuck = {(sender, "ORDERS"): 76 for sender in ("FIRST", "SECOND", "GROUP")}
+        assert in_doubt(lake, "UNKNOWN_CHOICE") == stuck
+
+
+@pytest.mark.parametrize(
+    ("handles", "verdict"),
+    [pytest.param([1, 2], "harm", marks=pytest.mark.core), ([1, 1], "unknown")],
+)
+def test_handles_that_are_opened_in_turn_cannot_all_avoid_a_host(spark, tmp_path, handles, verdict):
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        assert daily(lake, outage(), puts(open_id=handles * 50)).verdict == verdict
+
+
+def test_a_handle_has_the_hosts_of_its_open_on_an_earlier_day(spark, tmp_path):
+    senders = ["BEFORE", "AFTER"]
+    tables = history(estate(START, senders), estate(FAILURE, senders, down=senders))
+    first_day = [
+        puts("BEFORE", count=1, open_id=1),
+        puts("AFTER", start="2026-12-07T12:00Z", count=1, open_id=1),
+    ]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        assert daily(lake, tables, pd.concat(first_day)).verdict == "ok"
+        later = [puts(sender, start="2026-12-20T08:00Z", open_id=1) for sender in senders]
+        daily(lake, (), pd.concat(later), "2026-12-20")
+        assert in_doubt(lake, "UNKNOWN_CHOICE") == {("BEFORE", "ORDERS"): 100}
+
+
+def test_an_accepted_fault_raises_no_doubt_about_the_handle(spark, tmp_path):
+    unreadable = [queue("H1", "ORDERS", qget="DISABLED"), queue("H2", "ORDERS", qget="ENABLED")]
+    tables = estate(START, ["APP"], queues=unreadable)
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        (failure,) = daily(lake, tables, puts(open_id=1)).to_json()["failures"]
+        records = puts(start="2026-12-08T08:00Z", open_id=2)
+        job = {"feed": "orders", "period": "2026-12-08"}
+        assert lake.daily((), records, **job).verdict == "unknown"
+        assert lake.daily((), records, accept=[failure["key"]], **job).verdict == "ok"
+
+
+@pytest.mark.core
+def test_a_check_fails_when_the_job_would(spark):
+    tables = {name: x.drop(columns="at") for name, x in estate(START, ["APP"]).items()}
+    topology = cw.topology(tables, spark=spark)
+    hops = cw.route(puts(name="ORDRES"), topology)
+    with pytest.raises(GateError, match="HARM"):
+        cw.check(hops, topology).raise_if_failed()
+    assert cw.check(hops, topology, fail_on="never").raise_if_failed().verdict == "harm"
+    with pytest.raises(UsageError, match="fail_on"):
+        cw.check(hops, topology, fail_on="ok")
 
 
 def test_an_outage_keeps_the_doubt_for_as_long_as_it_lasts(spark, tmp_path):
@@ -175,6 +239,7 @@ def test_an_outage_keeps_the_doubt_for_as_long_as_it_lasts(spark, tmp_path):
         ({}, {}, "unknown"),
         ({"bind": "NOT_FIXED"}, {}, "ok"),
         ({}, {"null_open_id": "own"}, "ok"),
+        ({}, {"null_open_id": "shared"}, "unknown"),
     ],
 )
 def test_a_batch_without_a_lake_has_the_doubt_too(spark, columns, options, verdict):

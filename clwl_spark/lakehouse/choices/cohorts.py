@@ -1,0 +1,353 @@
+"""Group the choices of a draw by who made them, and when.
+
+A bound message had the routes of the snapshot under which its handle or group was opened. The
+counts show that for a channel's handle. For an application's, the messages have to be read.
+"""
+
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from pyspark.sql import Column, DataFrame, Window
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.choices.history import HANDLE_AGE
+from clwl_spark.lakehouse.choices.uses import (
+    PutKind,
+    RouteKey,
+    Use,
+    as_put,
+    bind_option,
+    drawn_route,
+    is_recorded,
+    puts_to,
+    read_uses,
+)
+from clwl_spark.lakehouse.counts.reading import Counts, read_counts
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
+from clwl_spark.mq.vocabulary import Bind, DefBind, NullOpenId
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.rows import group_by
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.time_options import TimeSpan
+
+_NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+_TIME_DIGITS: Final = 20
+_HASHES: Final = 2**31
+
+
+class Chooser(StrEnum):
+    """What makes one choice."""
+
+    MESSAGE = "message"
+    HANDLE = "handle"
+    GROUP = "group"
+    CHANNEL = "channel"
+    SHARED = "shared"
+    """The one handle of the puts without an open_id, which can be older than the lake."""
+    UNSTATED = "unstated"
+    """Puts without an open_id, which can have one such handle or each their own."""
+
+
+class Cohort(NamedTuple):
+    """The messages under one snapshot whose choices had the same routes, and drew the same one.
+
+    Attributes:
+        put: the put of their hop, as `as_put` returns it.
+        opened_under: the snapshot under which they chose; None = some time before `first_put`.
+        choosers: is equal in the cohorts that the same handles or groups have in other snapshots.
+        choices: how many were made; 0 if that is not known.
+        shown: the hosts to which MQ has recorded that all of them went; empty = not recorded.
+        is_partly_shown: MQ has recorded that of at least one.
+    """
+
+    target: Put
+    place: Put
+    put: Put
+    in_group: bool
+    hop: int
+    snapshot_id: str
+    route: RouteKey | None
+    chooser: Chooser
+    opened_under: str | None
+    choosers: Hashable
+    choices: int
+    first_put: int
+    last_put: int
+    messages: int
+    shown: frozenset[str] = frozenset()
+    is_partly_shown: bool = False
+
+    @property
+    def is_bound(self) -> bool:
+        return self.chooser != Chooser.MESSAGE
+
+    def recorded(self) -> "Cohort":
+        """Return the cohort with its drawn route as the one that MQ has recorded."""
+        hosts = frozenset(self.route[:1] if self.route else ())
+        return self._replace(shown=hosts, is_partly_shown=True)
+
+
+@dataclass(frozen=True)
+class Draw:
+    """A period's uses, and what is needed to find when their choices were made.
+
+    Attributes:
+        lake: has the messages of all time.
+        null_open_id: what the user has stated; None = nothing.
+    """
+
+    counts: Counts
+    lake: Lake
+    uses: Sequence[Use]
+    kinds: Mapping[Put, Sequence[PutKind]]
+    null_open_id: NullOpenId | None
+
+    def only(self, targets: Collection[Put]) -> "Draw":
+        return replace(self, uses=[use for use in self.uses if use.target in targets])
+
+    def rough_cohorts(self) -> list[Cohort]:
+        """Return a cohort for each use, without reading when its handles were opened."""
+        return [self._cohort_of(use) for use in self.uses]
+
+    def cohorts(self) -> list[Cohort]:
+        """Return the cohorts, each with the snapshot of its open if the lake has that."""
+        rough = self.rough_cohorts()
+        with_handles = {cohort.target for cohort in rough if cohort.hop == 1 and cohort.is_bound}
+        later = [cohort for cohort in rough if cohort.hop > 1]
+        return [
+            *(cohort for cohort in rough if cohort.hop == 1 and cohort.target not in with_handles),
+            *self.only(with_handles)._application_cohorts(),  # noqa: SLF001
+            *self._channel_cohorts(later),
+        ]
+
+    def _cohort_of(self, use: Use) -> Cohort:
+        kinds = self.kinds[use.target]
+        chooser = self._chooser_of(use)
+        shown = [kind.shown_hosts(use.place.qmgr) for kind in kinds]
+        cohort = Cohort(
+            target=use.target,
+            place=use.place,
+            put=as_put(use, kinds),
+            in_group=kinds[0].in_group,
+            hop=use.hop,
+            snapshot_id=use.snapshot_id,
+            route=use.route,
+            chooser=chooser,
+            opened_under=use.snapshot_id if chooser == Chooser.MESSAGE else None,
+            choosers=(use.target, use.snapshot_id, use.route, use.is_harmed),
+            choices=use.messages,
+            first_put=use.first_put,
+            last_put=use.last_put,
+            messages=use.messages,
+            shown=frozenset().union(*shown) if all(shown) else frozenset(),
+            is_partly_shown=any(shown),
+        )
+        return cohort.recorded() if use.is_recorded else cohort
+
+    def _chooser_of(self, use: Use) -> Chooser:
+        if use.is_bound:
+            return Chooser.HANDLE if use.hop == 1 else Chooser.CHANNEL
+        may_be_kept = use.hop == 1 and self.null_open_id != NullOpenId.OWN
+        if may_be_kept and any(kind.may_keep_handle(use.plan) for kind in self.kinds[use.target]):
+            return Chooser.SHARED if self.null_open_id else Chooser.UNSTATED
+        return Chooser.MESSAGE
+
+    def _earlier_periods(self) -> Iterator[Lake]:
+        """Yield the lake for the last week, which has nearly all opens, and then for all time."""
+        since = from_epoch_micros(min(use.first_put for use in self.uses) - HANDLE_AGE)
+        until = from_epoch_micros(max(use.last_put for use in self.uses) + 1)
+        yield self.lake.during(TimeSpan(since, until))
+        yield self.lake.during(TimeSpan(None, until))
+
+    # The handles of channels.
+
+    def _channel_cohorts(self, cohorts: Sequence[Cohort]) -> list[Cohort]:
+        """Date the handles of gateways' channels. A channel has one at a time for each queue."""
+        free = [cohort for cohort in cohorts if not cohort.is_bound]
+        bound = [cohort for cohort in cohorts if cohort.is_bound]
+        for lake in self._earlier_periods() if bound else ():
+            uses, _ = read_uses(read_counts(lake))
+            # A record shows the route of the handle, as its open does.
+            opens = group_by(
+                (use for use in uses if use.happens and (use.is_recorded or not use.is_bound)),
+                _channel_of,
+            )
+            bound = [_with_open(cohort, opens.get(_channel_of(cohort), ())) for cohort in bound]
+            if all(cohort.opened_under for cohort in bound):
+                break
+        # The open that bound a cohort is one of the choices of a free cohort too.
+        counted = {cohort.choosers for cohort in bound}
+        return bound + [
+            cohort._replace(choices=cohort.choices - 1)
+            if (_channel_of(cohort), cohort.snapshot_id, cohort.route) in counted
+            else cohort
+            for cohort in free
+        ]
+
+    # The handles and groups of applications.
+
+    def _application_cohorts(self) -> list[Cohort]:
+        """Divide the first hops by the snapshots under which their handles have messages."""
+        first_hops = {use.plan[c.PLAN_ID]: use for use in self.uses if use.hop == 1}
+        if not first_hops:
+            return []
+        targets = {use.target for use in first_hops.values()}
+        puts = _routed_puts(self.counts, targets).where(F.col(c.PLAN_ID).isin(*first_hops))
+        by_handle = _sum_by_handle(puts, self._handle(first_hops))
+
+        rows = _sum_by_cohort(by_handle, None).collect()
+        for lake in self._earlier_periods():
+            dated = (Chooser.HANDLE, Chooser.GROUP)
+            if all(row.opened_under or row.chooser not in dated for row in rows):
+                break
+            earlier = _routed_puts(Counts.of_detail(lake), targets)
+            rows = _sum_by_cohort(by_handle, _opens(earlier)).collect()
+
+        cohorts = []
+        for row in rows:
+            chooser = Chooser(row.chooser)
+            route = row.dest_qmgr and (row.dest_qmgr, row.channel)
+            choices = {Chooser.MESSAGE: row.messages, Chooser.UNSTATED: 0}
+            opened_under = {Chooser.MESSAGE: row.snapshot_id}
+            opened_under |= dict.fromkeys((Chooser.HANDLE, Chooser.GROUP), row.opened_under)
+            cohort = self._cohort_of(first_hops[row.plan_id]._replace(is_recorded=False))._replace(
+                snapshot_id=row.snapshot_id,
+                route=route,
+                chooser=chooser,
+                opened_under=opened_under.get(chooser),
+                choosers=(chooser, row.opened_under, row.lifetime, route),
+                choices=choices.get(chooser, row.handles),
+                first_put=row.first_put,
+                last_put=row.last_put,
+                messages=row.messages,
+            )
+            cohorts.append(cohort.recorded() if row.is_recorded else cohort)
+        return cohorts
+
+    def _handle(self, first_hops: Mapping[int, Use]) -> Column:
+        """Return what makes a put's choice, as a `Chooser`, a blank, and what tells them apart."""
+
+        def binds(option: Bind, default: DefBind) -> Column:
+            plan_ids = [
+                plan_id
+                for plan_id, use in first_hops.items()
+                if use.plan[c.BIND_DEFAULT] == default
+            ]
+            has_default = F.col(c.PLAN_ID).isin(*plan_ids) if plan_ids else F.lit(False)
+            bind = bind_option()
+            return (bind == option.value) | ((bind == Bind.AS_Q_DEF.value) & has_default)
+
+        def per_snapshot(chooser: Chooser) -> Column:
+            return F.concat_ws(
+                " ", F.lit(chooser.value), c.SNAPSHOT_ID, is_recorded().cast("string")
+            )
+
+        on_open = binds(Bind.ON_OPEN, DefBind.OPEN)
+        is_shared = F.col(c.BOUND) | (on_open & F.lit(self.null_open_id == NullOpenId.SHARED))
+        return (
+            F.when(on_open & F.isnotnull(c.OPEN_ID), _open_key())
+            .when(binds(Bind.ON_GROUP, DefBind.GROUP) & F.isnotnull(c.GROUP_ID), _group_key())
+            .when(is_shared, Chooser.SHARED.value)
+            .when(on_open & F.lit(self.null_open_id is None), per_snapshot(Chooser.UNSTATED))
+            .otherwise(per_snapshot(Chooser.MESSAGE))
+        )
+
+
+def _channel_of(use: Use | Cohort) -> tuple[str, int, Put]:
+    """Identify a channel's handle by the queue manager where its messages were first put."""
+    return use.target.qmgr, use.hop, use.place
+
+
+def _with_open(cohort: Cohort, opens: Sequence[Use]) -> Cohort:
+    """Give a cohort the last open of its channel that precedes it."""
+    earlier = [use for use in opens if use.first_put <= cohort.first_put]
+    last = max(earlier, key=lambda use: (use.first_put, use.is_recorded), default=None)
+    opened_under = last.snapshot_id if last else None
+    choosers = (_channel_of(cohort), opened_under, cohort.route)
+    cohort = cohort._replace(opened_under=opened_under, choosers=choosers, choices=1)
+    return cohort.recorded() if last and last.is_recorded else cohort
+
+
+def _open_key() -> Column:
+    return F.concat(F.lit(f"{Chooser.HANDLE} "), F.col(c.OPEN_ID).cast("string"))
+
+
+def _group_key() -> Column:
+    return F.concat(F.lit(f"{Chooser.GROUP} "), F.hex(c.GROUP_ID))
+
+
+def _routed_puts(counts: Counts, targets: Collection[Put]) -> DataFrame:
+    """Return the outcomes of some targets, with the options that their messages have."""
+    options = puts_to(counts.lake.read(MESSAGES.name), targets).select(
+        *(F.rtrim(F.col(c.QMGR)).alias(c.QMGR), c.PUT_SEQ, c.PUT_TIME),
+        *(F.rtrim(F.col(c.OBJECT_NAME)).alias(c.OBJECT_NAME), c.BIND, c.OPEN_ID, c.GROUP_ID),
+    )
+    outcomes = Counts.of_detail(counts.lake, counts.condition).outcomes
+    key = [*PERIOD_COLUMNS, c.OBJECT_NAME]
+    return puts_to(outcomes, targets).join(options.distinct(), key)
+
+
+def _open() -> Column:
+    """Return a put's time and snapshot as text that sorts by time; null if the put was bound."""
+    time = F.lpad(F.unix_micros(c.PUT_TIME).cast("string"), _TIME_DIGITS, "0")
+    return F.when(~F.col(c.BOUND), F.concat(time, c.SNAPSHOT_ID))
+
+
+def _sum_by_handle(puts: DataFrame, handle: Column) -> DataFrame:
+    """Return a row for each handle, snapshot and route, with the last open up to its first put."""
+    time = F.unix_micros(c.PUT_TIME)
+    keys = [*_NAMES, handle.alias("handle"), c.PLAN_ID, c.SNAPSHOT_ID, *drawn_route()]
+    sums = puts.groupBy(*keys).agg(
+        F.count(time).alias("messages"),
+        F.min(time).alias("first_put"),
+        F.max(time).alias("last_put"),
+        F.min(_open()).alias("open"),
+        F.max(is_recorded()).alias("is_recorded"),
+    )
+    whole = Window.partitionBy(*_NAMES, "handle")
+    so_far = whole.orderBy("first_put").rowsBetween(Window.unboundedPreceding, Window.currentRow)
+    opens_first = F.substring("open", 1, _TIME_DIGITS).cast("bigint") == F.col("first_put")
+    return sums.select(
+        *(name for name in sums.columns if name not in ("open", "is_recorded")),
+        F.max(F.when(opens_first, F.col("open"))).over(so_far).alias("open"),
+        # One record shows the host of all of a handle's messages.
+        F.max("is_recorded").over(whole).alias("is_recorded"),
+        # This is equal for the handles that have messages under the same snapshots.
+        F.sum(F.xxhash64(c.SNAPSHOT_ID) % _HASHES).over(whole).alias("lifetime"),
+    )
+
+
+def _opens(puts: DataFrame) -> DataFrame:
+    """Return the last open of each handle and group, and whether MQ has recorded its host."""
+    keyed = puts.withColumn("handle", F.explode(F.array(_open_key(), _group_key())))
+    handles = keyed.dropna(subset=["handle"]).groupBy(*_NAMES, "handle")
+    return handles.agg(
+        F.max(_open()).alias("earlier_open"), F.max(is_recorded()).alias("was_recorded")
+    )
+
+
+def _sum_by_cohort(by_handle: DataFrame, earlier: DataFrame | None) -> DataFrame:
+    """Add up the handles that are alike. `earlier` has the opens from before the period."""
+    opened = F.col("open")
+    recorded = F.col("is_recorded")
+    if earlier is not None:
+        by_handle = by_handle.join(earlier, [*_NAMES, "handle"], "left")
+        recorded |= F.isnull("open") & F.coalesce("was_recorded", F.lit(False))
+        opened = F.coalesce("open", "earlier_open")
+    groups = by_handle.groupBy(
+        *(c.PLAN_ID, c.SNAPSHOT_ID, c.DEST_QMGR, c.CHANNEL, "lifetime"),
+        F.substring_index("handle", " ", 1).alias("chooser"),
+        F.substr(opened, F.lit(_TIME_DIGITS + 1)).alias("opened_under"),
+        recorded.alias("is_recorded"),
+    )
+    return groups.agg(
+        F.count(F.lit(1)).alias("handles"),
+        F.sum("messages").alias("messages"),
+        F.min("first_put").alias("first_put"),
+        F.max("last_put").alias("last_put"),
+    )

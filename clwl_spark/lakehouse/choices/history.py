@@ -1,0 +1,131 @@
+"""The routes that a put had in a lake's snapshots."""
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
+from typing import Final
+
+from clwl_spark.lakehouse.choices.uses import RouteKey, route_key
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.read_ahead import ReadAhead
+from clwl_spark.mq.vocabulary import DEFAULT_STATUS, TIER_OF_WAITING
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.put_plans import PutPlan, replan_with_statuses, surviving
+from clwl_spark.routing.planning.plans import RuleSet
+from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.snapshot import Snapshot, is_in
+from clwl_spark.snapshots.table_source import TableSource
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import DAY, LAST
+
+HANDLE_AGE: Final = 7 * DAY
+"""How far back a handle's open is assumed to lie, if it is not known. Without a limit, a retired
+host would cause a doubt for ever."""
+
+Routes = Mapping[RouteKey, Row]
+"""Rows of `route_candidates`, one for each route."""
+
+
+def as_routes(candidates: Sequence[Row]) -> Routes:
+    """Index candidates by route. Of several over one channel, only the first is ever chosen."""
+    routes: dict[RouteKey, Row] = {}
+    for candidate in candidates:
+        routes.setdefault(route_key(candidate), candidate)
+    return routes
+
+
+def _is_down(candidate: Row) -> bool:
+    return bool((candidate[c.STATUS_TIER] or 0) >= TIER_OF_WAITING)
+
+
+class History:
+    """A lake's valid snapshots, with the microseconds in which each is in force."""
+
+    def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
+        self.paths = SnapshotPaths(source, rule_set)
+        refs = snapshot_catalog(source).refs
+        bounds = pairwise([*(ref.valid_from for ref in refs), LAST])
+        self.periods = {
+            ref.snapshot_id: range(start, end)
+            for ref, (start, end) in zip(refs, bounds, strict=True)
+            if start < end
+        }
+
+    def during(self, since: int, until: int) -> list[str]:
+        """List the snapshots that are in force at some time from `since` up to `until`."""
+        return [
+            name
+            for name, period in self.periods.items()
+            if period.stop > since and period.start <= until
+        ]
+
+    def plans(self, name: str, places: Collection[Put]) -> dict[Put, PutPlan]:
+        """Return the plans of some puts under the snapshot `name`."""
+        # Most steps of a timeline leave a sender's channels as they were in an earlier one.
+        by_stand_in = group_by(
+            places, lambda place: self.paths.stand_in(name, ((c.QMGR, place.qmgr),))
+        )
+        plans: dict[Put, PutPlan] = {}
+        for stand_in, own in by_stand_in.items():
+            planned = self.paths(stand_in).plans_of([place.request(stand_in) for place in own])
+            plans |= {place: planned[place.request(stand_in)] for place in own}
+        return plans
+
+    def open_routes(self, opens: Collection[tuple[str, Put]]) -> dict[tuple[str, Put], Routes]:
+        """Return the routes among which each put chooses under each snapshot.
+
+        That includes those which CLWLMRUC drops, because it keeps the ones that were used last.
+        """
+        places_by_snapshot = defaultdict(list)
+        for name, place in opens:
+            places_by_snapshot[name].append(place)
+        # Only a few snapshots stay open, so they are visited in order.
+        return {
+            (name, place): as_routes(surviving(plan.candidates) if plan.routes else ())
+            for name in self.periods
+            for place, plan in self.plans(name, places_by_snapshot[name]).items()
+        }
+
+    def routes_without_outages(self, name: str, places: Collection[Put]) -> dict[Put, Routes]:
+        """Return the routes that some puts would have if a snapshot had no channel down."""
+        recovered = {
+            place: (plan, {(row[c.DEST_QMGR], row[c.CHANNEL]): DEFAULT_STATUS for row in down})
+            for place, plan in self.plans(name, places).items()
+            if (down := list(filter(_is_down, plan.candidates)))
+        }
+        paths = self.paths(name)
+        snapshot = paths.network.snapshot
+        healthy = replan_with_statuses(list(recovered.values()), snapshot, paths.rule_set)
+        return {
+            place: as_routes(surviving(plan.candidates))
+            for place, plan in zip(recovered, healthy, strict=True)
+        }
+
+    def names_that_lose_hosts(
+        self, lake: Lake, names: set[str], since: int, until: int
+    ) -> set[str]:
+        """Return the names that lose an instance, or its CLUSRCVR, during a period."""
+        heads = list(dict.fromkeys(self.paths.heads[name] for name in self.during(since, until)))
+        if len(heads) <= 1:  # This saves reading it.
+            return set()
+        source = ReadAhead.over(lake, heads)  # A week of hourly statuses is 168 snapshots.
+        instances = (_instances(Snapshot.of(source, head), names) for head in heads)
+        return {name for earlier, later in pairwise(instances) for name, *_ in earlier - later}
+
+
+def _instances(snapshot: Snapshot, names: set[str]) -> set[tuple[str, ...]]:
+    """Return the (name, queue manager, cluster, channel) by which some names can be reached."""
+    channels = defaultdict(list)
+    for qmgr, channel in snapshot.distinct(CLUSTER_CHANNELS.name, [c.QMGR, c.CHANNEL]):
+        channels[qmgr].append(channel)
+    queues = snapshot.distinct(
+        QUEUES.name, [c.QUEUE, c.QMGR, c.CLUSTER], lambda column: is_in(column(c.QUEUE), names)
+    )
+    return {
+        (name, qmgr, cluster, channel)
+        for name, qmgr, cluster in queues
+        for channel in channels[qmgr]
+    }
