@@ -41,7 +41,7 @@ class ValidationResult(CheckResult[ValidationReport]):
 
 @dataclass(frozen=True, repr=False, kw_only=True)
 class BatchResult(ValidationResult):
-    """The result of `check`. `failed` is about the gates, and `verdict` about the messages."""
+    """The result of `check`. It has `failed` if a gate or the `verdict` fails it."""
 
     _assessment: Assessment
 

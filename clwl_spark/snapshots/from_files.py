@@ -1,7 +1,8 @@
 """Read the files that a user names into the tables of a snapshot."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -11,8 +12,9 @@ from clwl_spark.errors import IngestError, UsageError
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.snapshots.archive.selection import newest_sources
+from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.from_tables import find_table_files, read_table_files
-from clwl_spark.snapshots.input_files import Sources, find_definition_sources
+from clwl_spark.snapshots.input_files import Sources, find_definition_sources, read_with_notes
 from clwl_spark.snapshots.reading import read_snapshot, reject_rows
 from clwl_spark.tables import INGEST_REJECTS
 
@@ -58,12 +60,14 @@ class ParsedFiles(NamedTuple):
         tables: its rows by table name, including `ingest_rejects`.
         notes: what was inferred, and which files were skipped.
         choices: which of several captures was read.
+        describe: scans the files for when each dump was taken, how it ends, and which have failed.
     """
 
     tables: dict[str, pa.Table]
     rejects: list[Reject]
     notes: list[str]
     choices: Sequence[str] = ()
+    describe: Callable[[], CaptureFiles] = CaptureFiles
 
 
 def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
@@ -89,7 +93,8 @@ def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
         )
 
     sources = newest_sources(sources)
-    content = read_snapshot(sources, snapshot_id)
+    readings, notes = read_with_notes(sources)
+    content = read_snapshot(readings, snapshot_id)
     if not content.used:
         why = ""
         if content.rejects:
@@ -100,6 +105,6 @@ def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
             "dumps or output of DISPLAY commands"
         )
     tables = {**content.tables, INGEST_REJECTS.name: reject_rows(snapshot_id, content.rejects)}
-    notes = list(content.notes)
     notes += [f"{skipped.file} was skipped: it is {skipped.why}" for skipped in sources.skipped]
-    return ParsedFiles(tables, content.rejects, notes, sources.notes)
+    describe = partial(CaptureFiles.of, sources, readings, None)
+    return ParsedFiles(tables, content.rejects, notes, sources.notes, describe)

@@ -16,12 +16,10 @@ from pyspark.sql import DataFrame, SparkSession
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.mq.vocabulary import SnapshotStatus
-from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.capture_files import CaptureFiles
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
 from clwl_spark.snapshots.from_files import Files, parse_files
-from clwl_spark.snapshots.from_tables import find_table_files
 from clwl_spark.snapshots.snapshot import MAX_ROWS_IN_MEMORY
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource, with_snapshot_id
 from clwl_spark.spark.frames import frame_from_arrow
@@ -64,8 +62,9 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
     earlier: EarlierSnapshots | None,
     fields: Fields,
     ignore: Sequence[str] = (),
-) -> MemoryTables:
-    """Read MQ definitions into a new snapshot, and return it with the `earlier` ones."""
+) -> tuple[MemoryTables, CaptureFiles]:
+    """Read MQ definitions into a new snapshot. Return it with the `earlier` ones, and its files."""
+    files = CaptureFiles()
     empty = MemoryTables(spark, {}, root="this topology")
     if isinstance(inputs, Files):
         parsed = parse_files(replace(inputs, fields=fields, ignore=ignore), _UNNAMED)
@@ -75,6 +74,7 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
         for reject in parsed.rejects:
             logger.warning("skipped", file=reject.file, line=reject.line, why=reject.reason)
         read = parsed.tables
+        files = parsed.describe()
     else:
         # A topology from MQ's own output never loads the checks of tables.
         from clwl_spark.snapshots.from_frames import open_tables, snapshot_rows  # noqa: PLC0415
@@ -98,23 +98,14 @@ def read_into_memory(  # noqa: PLR0913, PLR0917
     tables[SNAPSHOTS.name] = pa.Table.from_pylist([snapshot_row], schema)
 
     if earlier is None:
-        return replace(empty, tables=tables)
+        return replace(empty, tables=tables), files
     last_start = earlier.refs[-1].valid_from
     if valid_from is None or to_epoch_micros(valid_from) <= last_start:
         shown = format_micros(last_start)
         raise UsageError(f"with `after`, specify a valid_from later than {shown}")
     if name in earlier.names:
         raise UsageError(f"the earlier topology has a snapshot {name!r}; specify another name")
-    return replace(empty, tables=_append_to_earlier(earlier, tables))
-
-
-def describe_dumps(files: Files) -> CaptureFiles:
-    """Record when a topology's dumps were taken and how they end, for the check of a batch."""
-    sources = files.sources()
-    if find_table_files(files.paths, sources):
-        return CaptureFiles()
-    # Without parsed files, only the dumps are described. Only they can show that they are cut.
-    return CaptureFiles.of(newest_sources(sources), readings=(), zone=None)
+    return replace(empty, tables=_append_to_earlier(earlier, tables)), files
 
 
 def _content_hash(tables: Tables) -> str:

@@ -28,7 +28,7 @@ def test_dead_letters_behind_a_gateway_are_harm(spark, tmp_path):
     hops = cw.route(puts(spark, 2, "FAR"), topology)
     assert endings(hops) == [(1, "dead_lettered"), (2, "dead_lettered")]
 
-    result = cw.check(hops, topology)
+    result = cw.check(hops, topology, fail_on="never")
     assert (result.verdict, result.to_json()["verdict"], result.failed) == ("harm", "harm", False)
     assert str(result).startswith("HARM")
 
@@ -47,7 +47,7 @@ def test_dead_letters_behind_a_gateway_are_harm(spark, tmp_path):
 def test_only_messages_that_are_followed_to_their_queue_are_ok(topology, name, options, verdict):
     messages = puts(topology.spark, 4).withColumn("object_name", F.expr(name))
     rows = cw.route(messages, topology, **options)
-    result = cw.check(rows, topology, messages=messages, state=None)
+    result = cw.check(rows, topology, messages=messages, state=None, fail_on="never")
     assert (result.verdict, result.failed) == (verdict, False), str(result)
 
 
@@ -56,7 +56,7 @@ def test_a_doubt_about_a_path_leaves_the_verdict_unknown(spark, tmp_path):
     topology = cw.topology(write_scripts(tmp_path / "in", ONE=channel_exit), spark=spark)
     hops = cw.route(puts(spark, 2), topology)
     assert endings(hops) == [(1, "delivered"), (2, "delivered")]
-    result = cw.check(hops, topology)
+    result = cw.check(hops, topology, fail_on="never")
     assert (result.verdict, list(result.findings["gate"])) == ("unknown", ["batch.followed"])
 
 
@@ -99,7 +99,7 @@ def test_a_repeated_put_with_a_message_id_is_rejected(spark, topology):
     hops = cw.route(messages, topology)
     expected = [(1, "DUPLICATE"), *[(1, "delivered")] * 2, *[(2, "delivered")] * 2]
     assert endings(hops) == expected
-    result = cw.check(hops, topology, messages=messages, state=None)
+    result = cw.check(hops, topology, messages=messages, state=None, fail_on="never")
     assert (result.verdict, result.failed) == ("ok", False), str(result)
 
 
@@ -109,7 +109,7 @@ def test_a_put_of_an_earlier_batch_is_rejected_if_its_results_are_given(spark, t
     messages = with_ids(puts(spark, 1, "FAR").union(puts(spark, 1, first=3)))
     hops = cw.route(messages, topology, state=state, earlier=first)
     assert endings(hops) == [(1, "DUPLICATE"), (3, "delivered")]
-    assert not cw.check(hops, topology, messages=messages, state=state).failed
+    assert not cw.check(hops, topology, messages=messages, state=state, fail_on="never").failed
 
     # The gateway forwarded the first put to WORK, but the application never put it there.
     other_queue = cw.route(with_ids(puts(spark, 1)), topology, state=state, earlier=first)

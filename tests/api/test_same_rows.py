@@ -147,7 +147,9 @@ def test_route_reads_the_same_messages_and_needs_a_zone(spark, tmp_path, entranc
     errors = outcomes.where("error IS NOT NULL").orderBy("put_seq").select("error").collect()
     time_error = "NO_PUT_TIME" if time_form == "typed" else "BAD_PUT_TIME"
     assert [row.error for row in errors] == [time_error, "BAD_NUMBER"]
-    checked = cw.check(outcomes, topology, messages=messages, state=None, time_zone=LONDON)
+    checked = cw.check(
+        outcomes, topology, messages=messages, state=None, time_zone=LONDON, fail_on="never"
+    )
     assert checked.verdict != "ok"
     assert not checked.failed
 
@@ -187,7 +189,7 @@ def test_a_put_with_an_id_counts_once_in_a_batch_without_numbers(topology):
     assert sorted(row.put_seq for row in outcomes.where("error IS NULL").collect()) == [
         *range(1, 7)
     ]
-    assert not cw.check(outcomes, topology, messages=messages, state=None).failed
+    assert not cw.check(outcomes, topology, messages=messages, state=None, fail_on="never").failed
 
 
 @pytest.mark.spark

@@ -125,7 +125,9 @@ def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topolog
         "suite: own\nscope: outcomes\nrules:\n  - id: own.spare\n    title: t\n    why: w\n"
         "    remedy: r\n    sql: SELECT qmgr AS detail FROM outcomes WHERE dest_qmgr = 'SPARE'\n"
     )
-    failed = cw.check(spare.limit(9), topology, messages=messages, gates=tmp_path / "own.yml")
+    failed = cw.check(
+        spare.limit(9), topology, messages=messages, gates=tmp_path / "own.yml", fail_on="never"
+    )
     assert {*failed.findings["gate"]} >= {"outcomes.eliminated", "outcomes.lost", "own.spare"}
     with pytest.raises(cw.GateError):
         failed.raise_if_failed()

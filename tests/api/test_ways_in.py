@@ -170,8 +170,12 @@ def test_numbers_continue_from_the_state_and_pass_the_gates(topology):
     routed = cw.route(later, topology, fields=FIELDS, state=state, hops=0)
     assert numbers_and_ids(routed.where("NOT out_of_order")) == list(enumerate(IDS.values(), 6))
     for known in ({"state": state}, {}):
-        assert not cw.check(routed, topology, messages=later, fields=FIELDS, **known).failed
-    assert cw.check(routed.where("put_seq > 6"), topology, messages=later, fields=FIELDS).failed
+        assert not cw.check(
+            routed, topology, messages=later, fields=FIELDS, fail_on="never", **known
+        ).failed
+    assert cw.check(
+        routed.where("put_seq > 6"), topology, messages=later, fields=FIELDS, fail_on="never"
+    ).failed
 
 
 def puts(changes):

@@ -153,8 +153,9 @@ class DailyOptions(Options):
     """From Python, a DataFrame of puts in place of `records`."""
 
     def __post_init__(self) -> None:
-        if self.fail_on not in ("unknown", "harm", _NEVER):
-            raise UsageError(f"--fail-on must be unknown, harm or never, got {self.fail_on!r}")
+        from clwl_spark.routing.paths.verdicts import failing_verdicts
+
+        failing_verdicts(self.fail_on, "--fail-on")
         for_tables = (self.as_of, self.valid_from, self.topology_map, self.ignore_columns)
         if not self.has_topology and any(for_tables):
             raise UsageError(

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy, GapSearch, Previous
 from clwl_spark.lakehouse.ingest.whole_capture import STATEMENT
-from clwl_spark.lakehouse.stored_snapshots.capture_log import GAPS, CaptureState, read_log
+from clwl_spark.lakehouse.stored_snapshots.capture_log import GAPS, read_log
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.snapshots.archive.selection import MAX_LAG
 from clwl_spark.snapshots.capture_files import CaptureFiles
@@ -18,7 +18,7 @@ from clwl_spark.tables import columns as c
 def describe_gaps(source: TableSource, snapshot: str, dumps: CaptureFiles | None) -> Iterator[str]:
     """Yield a clause for each faulty dump or rejected statement of a snapshot.
 
-    `dumps` is None if the snapshot is from a lake, which has logged them, or from DataFrames.
+    `dumps` is None if the snapshot is from a lake, which has logged them.
     """
     if dumps is None:
         captures = list(read_log(source, snapshot).values())
@@ -28,8 +28,7 @@ def describe_gaps(source: TableSource, snapshot: str, dumps: CaptureFiles | None
                 yield f"{reject['file']}:{reject['line']} was rejected ({reject[c.REASON]})"
         tables = source.tables_of(snapshot, CONTENT)
         search = GapSearch(tables, dumps, datetime.now(UTC), Previous(), GapPolicy(MAX_LAG))
-        # Messages for a queue manager that is missing are unknown already.
-        captures = [each for each in search.captures() if each.state != CaptureState.MISSING]
+        captures = search.captures()
     for capture in captures:
         if capture.is_gap:
             yield GAPS[capture.state].format(qmgr=capture.qmgr)

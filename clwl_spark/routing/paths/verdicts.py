@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from clwl_spark.errors import UsageError
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import ARRIVED, Ending, harmful, rank_endings
@@ -22,6 +23,15 @@ class Verdict(StrEnum):
     HARM = "harm"
     UNKNOWN = "unknown"
     OK = "ok"
+
+
+def failing_verdicts(fail_on: str, option: str = "fail_on") -> frozenset[Verdict]:
+    """Return the verdict that a value of `fail_on` names, with those that are worse."""
+    if fail_on == "never":
+        return frozenset()
+    if fail_on not in (Verdict.UNKNOWN, Verdict.HARM):
+        raise UsageError(f"{option} must be unknown, harm or never, got {fail_on!r}")
+    return frozenset({Verdict.HARM, Verdict(fail_on)})
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,7 +33,9 @@ def main(exports: str, file: str) -> None:
         assert destinations(outcomes) == ["ONE", "TWO", "ONE"]
         topology.validate().raise_if_failed()
         assert topology.candidates(outcomes).count() == 3
-        result = cw.check(outcomes.where("put_seq < 3"), topology, messages=messages)
+        result = cw.check(
+            outcomes.where("put_seq < 3"), topology, messages=messages, fail_on="never"
+        )
         assert {*result.findings["gate"]} == {"outcomes.lost", "batch.followed"}, str(result)
 
 

@@ -27,8 +27,9 @@ WHOLE = HEADER + QUEUE + CHANNEL + FOOTER
         pytest.param(HEADER + QUEUE, "2026-12-07", "unknown", marks=pytest.mark.core),
         (WHOLE, "2026-11-07", "unknown"),
         (WHOLE.replace("DEFBIND", "PUT(DISABLE) DEFBIND"), "2026-12-07", "unknown"),
+        ("AMQ8146E: IBM MQ queue manager not available.\n", "2026-12-07", "unknown"),
     ],
-    ids=["whole", "cut", "old", "rejected"],
+    ids=["whole", "cut", "old", "rejected", "only an error"],
 )
 def test_a_faulty_dump_makes_the_verdict_unknown(spark, tmp_path, dump, day, verdict):
     (tmp_path / "H1.mqsc").write_text(WHOLE.format(qmgr="H1", day="2026-12-07"))
@@ -38,3 +39,4 @@ def test_a_faulty_dump_makes_the_verdict_unknown(spark, tmp_path, dump, day, ver
     topology = cw.topology(tmp_path, spark=spark)
     result = cw.check(cw.route(puts, topology), topology, messages=puts)
     assert result.verdict == verdict, result
+    assert result.failed == (verdict != "ok")

@@ -53,7 +53,7 @@ def batch_results(topology):
     messages = puts(spark, 1, 101)
     first, state = cw.route(messages, topology, hops=8, return_state=True)
     second = cw.route(puts(spark, 101, 201), topology, hops=8, state=state)
-    passed = cw.check(first, topology, messages=messages, state=None)
+    passed = cw.check(first, topology, messages=messages, state=None, fail_on="never")
     return {
         "validation": verdicts(validation),
         "check": verdicts(passed),
