@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pyarrow as pa
 
 from clwl_spark.errors import IngestError, UsageError
+from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.read.uniform import parse_members
 from clwl_spark.snapshots.archive.selection import newest_sources
@@ -93,7 +94,7 @@ def parse_files(files: Files, snapshot_id: str) -> ParsedFiles:
         )
 
     sources = newest_sources(sources)
-    readings, notes = read_with_notes(sources)
+    readings, notes = read_with_notes(sources, ignore_progress)
     content = read_snapshot(readings, snapshot_id)
     if not content.used:
         why = ""
