@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from functools import reduce
 from typing import Any, Final
 
+import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
@@ -15,7 +16,8 @@ from clwl_spark.snapshots.catalog import require_snapshots
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES, effective_values
 from clwl_spark.snapshots.sharing_groups import SharingGroups
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.spark.frames import rows_at_hand
+from clwl_spark.spark.conf import max_driver_rows
+from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.tables import TABLES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import array_position
@@ -83,26 +85,34 @@ def diff_frame(source: TableSource, before: str, after: str) -> DataFrame:
     """
     require_snapshots(source, before, after)
     groups = SharingGroups.of(source, [before, after])
-    rows = {}
-    for table in CONFIGURATION_TABLES:
-        stored = source.read_or_empty(table, c.SNAPSHOT_ID, [before, after])
-        rows[table] = groups.applied_to_frame(table, stored)
-    tables = [table for table in rows if _may_differ(rows[table], TABLES[table], before, after)]
+    rows = {
+        table: _rows_to_compare(source, groups, table, before, after)
+        for table in CONFIGURATION_TABLES
+    }
+    tables = [table for table in rows if not is_known_empty(rows[table])]
     if not tables:
         tables = [CONFIGURATION_TABLES[0]]  # Any table gives an empty result with the right schema.
     frames = [_table_changes(rows[table], TABLES[table], before, after) for table in tables]
     return reduce(DataFrame.unionByName, frames)
 
 
-def _may_differ(rows: DataFrame, table: Table, before: str, after: str) -> bool:
-    """Return False if a table's rows are in memory and are the same in both snapshots."""
-    in_memory = rows_at_hand(rows)
-    if in_memory is None:
-        return True
-    old = in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], before))
-    new = in_memory.filter(pc.equal(in_memory[c.SNAPSHOT_ID], after))
-    only_old, only_new = effective_values(table.name).unmatched(old, new)
-    return bool(only_old.num_rows or only_new.num_rows)
+def _rows_to_compare(
+    source: TableSource, groups: SharingGroups, table: str, before: str, after: str
+) -> DataFrame:
+    """Return a table's rows in two snapshots; only those that differ if they fit in memory.
+
+    The embedded engine is slow to pair wide rows, and most of them are equal.
+    """
+    snapshot_ids = [before, after]
+    rows = source.few_in_memory(table, c.SNAPSHOT_ID, snapshot_ids, max_driver_rows(source.spark))
+    if rows is None:
+        stored = source.read_or_empty(table, c.SNAPSHOT_ID, snapshot_ids)
+        return groups.applied_to_frame(table, stored)
+    rows = groups.applied(table, rows)
+    old = rows.filter(pc.field(c.SNAPSHOT_ID) == before)
+    new = rows.filter(pc.field(c.SNAPSHOT_ID) == after)
+    differing = pa.concat_tables(effective_values(table).unmatched(old, new))
+    return frame_from_arrow(source.spark, differing)
 
 
 def _table_changes(rows: DataFrame, table: Table, before: str, after: str) -> DataFrame:
