@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import cache
+from math import inf
 from operator import itemgetter
 from typing import Final
 
@@ -25,7 +26,6 @@ from clwl_spark.lakehouse.coverage.captures import (
     valid_captures,
 )
 from clwl_spark.lakehouse.coverage.pauses import (
-    RECENT,
     Deliveries,
     as_times,
     overdue_pauses,
@@ -194,8 +194,9 @@ def _deliveries_of(
         as_times(sorted(time for time, export in others.items() if export[_QMGRS] & qmgrs))
         for others in all_exports
     )
+    # Definitions rarely change, so even frequent exports may always pause for a weekend.
     return Deliveries(
-        as_times(times), settings.max_dump_age, repeats, peers=[peers], learned_after=RECENT
+        as_times(times), settings.max_dump_age, repeats, peers=[peers], learned_after=inf
     )
 
 

@@ -64,7 +64,7 @@ class Deliveries:
             known to deliver on a schedule.
         hides_change: whether something has changed since the delivery before, at an unknown time.
         peers: the `rounds_of` sources that may usually deliver along with this one.
-        learned_after: its interval is not known before this many deliveries.
+        learned_after: before this many deliveries, it may pause for a weekend like a daily one.
     """
 
     times: Times
@@ -72,7 +72,7 @@ class Deliveries:
     repeats: Callable[[int], bool] | None = None
     hides_change: Callable[[int], bool] = lambda _: False
     peers: Sequence[Times] = ()
-    learned_after: int = 2
+    learned_after: float = 2
 
     @cached_property
     def pauses(self) -> Times:

@@ -6,6 +6,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_history import uncertain_period
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 
@@ -18,14 +19,15 @@ _REMEDY = (
 def repeated_hour_holes(context: Context) -> Iterator[SourcePeriod]:
     """Yield a hole for each table that changes in an hour that repeats as the clocks go back."""
     lake = context.lake
-    rows = lake.in_memory(TABLE_CAPTURES.name, names=[c.SNAPSHOT_ID, c.TABLE, "fingerprint"])
-    marked = [
-        (row[c.SNAPSHOT_ID], row[c.TABLE], period)
-        for row in rows.to_pylist()
-        if (period := uncertain_period(row["fingerprint"]))
-    ]
-    in_use = {head.snapshot_id for head in snapshot_catalog(lake).valid} if marked else set()
-    for table, period in {(table, period) for name, table, period in marked if name in in_use}:
+    names = [c.SNAPSHOT_ID, c.TABLE, "fingerprint"]
+    rows = column_tuples(lake.in_memory(TABLE_CAPTURES.name, names=names), *names)
+    in_use = {head.snapshot_id for head in snapshot_catalog(lake, or_empty=True).valid}
+    changes = {
+        (table, period)
+        for snapshot_id, table, fingerprint in rows
+        if snapshot_id in in_use and (period := uncertain_period(fingerprint))
+    }
+    for table, period in changes:
         kind = SourceKind.STATUS if table in STATUS_TABLES else SourceKind.DEFINITIONS
         reason = f"table '{table}' changes at a local time that occurs twice as the clocks go back"
         yield SourcePeriod(kind, "", *period, Hole(HoleKind.CAPTURE_GAP, reason, _REMEDY, table))

@@ -14,6 +14,7 @@ from support.estates import nightly
 import clwl_spark as cw
 from clwl_spark.cli.commands.daily import DailyOptions
 from clwl_spark.lakehouse.coverage.reading import read_coverage
+from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.job.topology import ingest_topology
 from clwl_spark.lakehouse.migrations.format_11.table_parts import add_parts
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -209,6 +210,73 @@ def test_a_sender_whose_rows_stop_is_a_doubt_only_where_it_sends(lake):
     assert [(row.kind, row.qmgr, row.size) for row in lake.view("doubts").collect()] == [
         ("STATUS_GAP", "APP", 10)
     ]
+
+
+@pytest.mark.core
+def test_scrapes_cover_only_the_channels_that_they_list(lake, tmp_path):
+    """APP's captured status stops too, and the scrapes fill that hole only for TO.H1."""
+    last_listed = {("APP", "H1"): 23, ("WEB", "H1"): 23, ("WEB", "H2"): 9}
+    (tmp_path / "metrics.txt").write_text(
+        "".join(
+            f"# {at(hour):%FT%TZ}\n"
+            f'ibmmq_channel_status{{channel="TO.{host}",qmgr="{qmgr}",type="CLUSSDR"}} 3\n'
+            for (qmgr, host), last in last_listed.items()
+            for hour in range(last + 1)
+        )
+    )
+    traffic = pd.concat(puts(hour, qmgr) for hour in (8, 15) for qmgr in ("APP", "WEB"))
+    traffic.to_csv(tmp_path / "puts.csv", index=False)
+    tables = exports({0: estate()}) | polls(*((hour, "APP", "RUNNING") for hour in range(10)))
+    job = lake.daily(tables, [tmp_path / "puts.csv", tmp_path / "metrics.txt"], as_of="at")
+    assert sorted((x["kind"], x["qmgr"], x["subject"], x["size"]) for x in job.doubts) == [
+        ("STATUS_GAP", qmgr, "TO.H2", 5) for qmgr in ("APP", "WEB")
+    ]
+
+
+@pytest.mark.slow
+def test_a_hole_in_the_scrapes_of_a_sender_channel_concerns_its_transmission_queue(lake, tmp_path):
+    scripts = {
+        "APP": "DEFINE QREMOTE(ORDERS) RNAME(ORDERS) RQMNAME(H1)\nDEFINE QLOCAL(H1) USAGE(XMITQ)\n"
+        "DEFINE CHANNEL(APP.H1) CHLTYPE(SDR) XMITQ(H1) CONNAME('h1')\n",
+        "H1": "DEFINE QLOCAL(ORDERS)\nDEFINE CHANNEL(APP.H1) CHLTYPE(RCVR)\n",
+    }
+    (tmp_path / "dumps").mkdir()
+    for qmgr, script in scripts.items():
+        (tmp_path / f"dumps/{qmgr}.mqsc").write_text(f"* Queue manager name: {qmgr}\n{script}")
+    sample = 'ibmmq_channel_status{channel="APP.H1",qmgr="APP",type="SENDER"} 3'
+    scrapes = (f"# {at(hour):%FT%TZ}\n{sample}\n" for hour in range(10))
+    (tmp_path / "metrics.txt").write_text("".join(scrapes))
+    pd.concat([puts(8), puts(15)]).to_csv(tmp_path / "puts.csv", index=False)
+    records = [tmp_path / "puts.csv", tmp_path / "metrics.txt"]
+    lake.ingest(tmp_path / "dumps", "first", valid_from=at(0))
+    job = lake.daily(records=records)
+    assert [(x["kind"], x["subject"], x["size"]) for x in job.doubts] == [
+        ("STATUS_GAP", "APP.H1", 10)
+    ]
+
+
+@pytest.mark.core
+def test_the_first_export_covers_the_puts_shortly_before_it_except_for_its_outages(lake):
+    tables = exports({6: estate()}) | polls((6, "APP", "RUNNING"))
+    job = lake.daily(tables, pd.concat([puts(1), puts(5.5)]), as_of="at")
+    assert [(x["kind"], x["size"]) for x in job.doubts] == [("BEFORE_FIRST_CAPTURE", 10)]
+    lake.daily(tables | polls((6, "APP", "RETRYING")), as_of="at")
+    doubts = lake.view("doubts").collect()
+    assert [(x.kind, x.size) for x in doubts] == [("BEFORE_FIRST_CAPTURE", 20)]
+
+
+@pytest.mark.core
+def test_a_pause_between_two_exports_is_a_hole_if_it_has_puts(lake):
+    tables = exports({24 * day + 6: estate() for day in (0, 1, 2, 9, 10, 20)})
+    job = lake.daily(tables, pd.concat([puts(24 * 7), puts(24 * 20 + 4)]), as_of="at")
+    assert (job.verdict, set(holes(lake))) == ("unknown", {("definitions", "", 126, 219)})
+
+
+def test_release_2_did_not_state_its_default_pause(lake):
+    stored = '{"max_dump_age":"P3D","max_dump_lag":"PT20H","status_lists_only_trouble":false,'
+    lake.tables.write_property("schedule@", stored + '"volume_quiet_days":[]}')
+    settings = lake._run(lambda context, _: with_stored_schedule(context).settings, DailyOptions())
+    assert (settings.max_dump_age, settings.max_status_age) == (None, None)
 
 
 def test_a_table_can_list_only_the_channels_in_trouble(spark, tmp_path):

@@ -2,6 +2,7 @@
 
 import random
 from datetime import UTC, datetime, timedelta
+from math import inf
 
 import pytest
 
@@ -30,8 +31,7 @@ def holes(hours, last_put=None, stated=None, peer=(), repeats=True, **options):
         stated and timedelta(hours=stated),
         lambda _: repeats,
         peers=[rounds_of([as_times(map(at, peer))])],
-        learned_after=RECENT,
-        **options,
+        **{"learned_after": RECENT} | options,
     )
     return [
         tuple(
@@ -87,6 +87,10 @@ def test_a_pause_that_recurs_is_allowed_only_at_its_own_time():
     assert max(since for since, _ in holes(hours)) < 14 * 24
     assert holes(hours, last_put=tuesday + 40)[-1] == (tuesday + 33, None)
     assert holes(hours[:-8], last_put=tuesday + 18)[-1] == (tuesday + 12, None)
+
+
+def test_frequent_exports_of_definitions_may_pause_for_a_weekend():
+    assert holes(on(WEEKDAYS, 6, 6.5, 7, 7.5, 8), learned_after=inf) == []
 
 
 def test_one_gap_does_not_excuse_the_next():
