@@ -88,7 +88,7 @@ def usable_start(
     if start.is_stated and start.time > now + timedelta(days=1):
         raise IngestError(
             f"the capture's time {format_timestamp(start.time)}, {start.reason}, is in the future. "
-            "Correct or remove that file, or specify --valid-from"
+            "Correct or remove that file, and check the clock that dated it"
         )
     if conflict := _conflict_of(start, now, earlier, base):
         captured = format_timestamp(start.time)
