@@ -14,7 +14,7 @@ from clwl_spark.mq.attributes import ATTRIBUTES, Role, Text
 from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.snapshots.table_columns import INHIBITED
-from clwl_spark.snapshots.table_values import is_null_text
+from clwl_spark.snapshots.table_values import is_null_text, without_deleted_rows
 from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
@@ -47,6 +47,7 @@ def stated_columns(table: Table, texts: pa.Table) -> StatedColumns:
     """
     if c.QMGR not in texts.column_names:
         return {}
+    texts = without_deleted_rows(texts)
     owners = _trimmed(texts[c.QMGR])
     if c.OBSERVER in texts.column_names:
         observers = _trimmed(texts[c.OBSERVER])

@@ -189,11 +189,10 @@ def clean_rows(
     invalid_rows = partial(_invalid_rows, table, labels)
     invalid_flags = []
     if IS_DELETED in texts.column_names:
-        # A row that only marks a deletion is dropped.
         parse = _parser(table, Column(IS_DELETED, "boolean", ""), are_names_checked=False)
-        is_deleted, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
+        _, reasons = _convert_cells(texts[IS_DELETED], parse, pa.bool_())
         invalid_flags = list(invalid_rows(texts, IS_DELETED, reasons))
-        texts = texts.filter(pc.invert(is_deleted.fill_null(False))).drop_columns(IS_DELETED)
+        texts = without_deleted_rows(texts).drop_columns(IS_DELETED)
     texts = without_blank_rows(texts, _TIMES)
     if table.name in STATUS_TABLES and c.REMOTE_QMGR in texts.column_names:
         # Without a partner, the channel's name shows it. A partner `n/a` would match no channel.
@@ -278,6 +277,12 @@ def without_blank_rows(texts: pa.Table, ignored: Collection[str] = ()) -> pa.Tab
     for name in other_than(texts.column_names, *ignored):
         has_value |= pc.utf8_trim(pc.field(name), characters=PADDING) != ""
     return texts.filter(has_value)
+
+
+def without_deleted_rows(texts: pa.Table) -> pa.Table:
+    """Drop the rows that only mark a deletion."""
+    flags = pc.utf8_upper(pc.utf8_trim(_cells(texts, IS_DELETED), characters=PADDING))
+    return texts.filter(pc.invert(pc.is_in(flags, pa.array(_TRUE))))
 
 
 def _cells(texts: pa.Table, column: str) -> pa.ChunkedArray:

@@ -100,6 +100,11 @@ def test_a_new_object_does_not_end_the_gap_and_another_queue_manager_does_not_hi
     assert kept_columns(history[at(2)].parts["QM2"]) == []
 
 
+def test_the_row_of_a_deleted_object_does_not_hide_the_gap():
+    later = queues("AB", put=[None, "ENABLED"], is_deleted=[False, True])
+    assert by_day(completed(queues(put="DISABLED"), later), "put_enabled")[1] == ([False], True)
+
+
 def test_an_export_that_comes_late_reveals_the_gap_of_a_stored_one():
     stored = {at(1): completed(queues(), queues())[at(1)]}
     history = completed(queues(put="DISABLED")) | stored
