@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, tzinfo
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, cast
 
 import pandas as pd
 import pyarrow as pa
@@ -203,7 +203,7 @@ def _spark_cells(column: str, label: str, data_type: str) -> Column:
 
 def read_whole(table: UserTable) -> CleanRows:
     """Return the cleaned rows of a table without a time column, and their faults."""
-    texts = table.in_memory().texts
+    texts = cast("pa.Table", table.in_memory().texts)
     if c.SNAPSHOT_ID in texts.column_names and len(texts[c.SNAPSHOT_ID].unique()) > 1:
         raise InputError(
             f"table '{table.table.name}' has rows of several snapshots; filter it by snapshot_id"

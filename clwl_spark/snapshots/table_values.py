@@ -355,11 +355,11 @@ def _row_faults(
             "has no status; write INACTIVE for a channel that is idle",
         )
         # So would one whose status has a name that matches no channel.
-        for column in among((c.QMGR, c.CHANNEL, c.REMOTE_QMGR), texts.column_names):
-            cells = texts[column]
-            yield column, pc.and_(_has_value(cells), is_null_text(cells)), "is a word for null"
-            if column in numeric:
-                yield column, pc.invert(_is_empty(cells)), "is a number; supply the name as text"
+        for name in among((c.QMGR, c.CHANNEL, c.REMOTE_QMGR), texts.column_names):
+            cells = texts[name]
+            yield name, pc.and_(_has_value(cells), is_null_text(cells)), "is a word for null"
+            if name in numeric:
+                yield name, pc.invert(_is_empty(cells)), "is a number; supply the name as text"
     if channel_type := CHANNEL_TYPES.get(table.name):
         column = Column(c.CHLTYPE, "string", "", check=f"chltype = '{channel_type}'")
         parse = _parser(table, column, are_names_checked=False)

@@ -17,7 +17,6 @@ from clwl_spark.lakehouse.ingest.table_states import DEFINITION_TABLES, Part, Ta
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.mq.text.lists import among, other_than
 from clwl_spark.snapshots.qmgr_rows import row_owners
-from clwl_spark.snapshots.reading import Tables
 from clwl_spark.snapshots.table_gaps import (
     StatedColumns,
     columns_in_stored,
@@ -121,7 +120,7 @@ class GivenColumns(NamedTuple):
 
 
 def keep_last_values(
-    tables: Tables, given: Mapping[str, GivenColumns], previous: Previous
+    tables: dict[str, pa.Table], given: Mapping[str, GivenColumns], previous: Previous
 ) -> dict[str, list[str]]:
     """Complete the `tables` of one snapshot from the one before. Return who has lost what."""
     lost_by_qmgr: dict[str, list[str]] = {}

@@ -169,7 +169,7 @@ def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]
         else capture
         for capture in state.log
     ]
-    lost = defaultdict(list)
+    lost: dict[str, list[str]] = defaultdict(list)
     for capture, qmgrs in state.holding.items():
         for qmgr in qmgrs:
             lost[qmgr] += [f"{capture.table}.{name}" for name in kept_columns(capture.parts[qmgr])]
