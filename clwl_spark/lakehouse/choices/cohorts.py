@@ -301,8 +301,8 @@ def _open() -> Column:
 def _sum_by_handle(puts: DataFrame, handle: Column) -> DataFrame:
     """Return a row for each handle, snapshot and route, with the last open up to its first put."""
     time = F.unix_micros(c.PUT_TIME)
-    keys = [*_NAMES, handle.alias("handle"), c.PLAN_ID, c.SNAPSHOT_ID, *drawn_route()]
-    sums = puts.groupBy(*keys).agg(
+    groups = puts.groupBy(*_NAMES, handle.alias("handle"), c.PLAN_ID, c.SNAPSHOT_ID, *drawn_route())
+    sums = groups.agg(
         F.count(time).alias("messages"),
         F.min(time).alias("first_put"),
         F.max(time).alias("last_put"),

@@ -78,7 +78,7 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
     Both are as of the put. The last hop to a host has no stored plan, and so no use.
     """
     is_harmed = F.col(DISPOSITION).isin(*map(str, HARMFUL)) | F.col(CAUSE).isin(*UNREADABLE_CAUSES)
-    keys = [
+    keys: list[Column | str] = [
         *(FIRST_PLAN_ID, c.PLAN_ID, *drawn_route(), c.SNAPSHOT_ID, HOP),
         F.coalesce(c.BOUND, F.lit(False)).alias(c.BOUND),
         is_recorded().alias("is_recorded"),
