@@ -214,6 +214,7 @@ def _is_replayed(finding: Finding, side: Side) -> bool:
     # The replay covers the MAXDEPTH of a queue on which messages wait, and a stopped object that
     # makes them wait.
     if finding.kind in (Kind.LIMIT, Kind.NOT_CHECKED):
-        return (finding.qmgr, finding.object) in side.stays and "MAXDEPTH" in finding.keywords
+        is_only_depth = set(finding.keywords) == {"MAXDEPTH"}
+        return is_only_depth and (finding.qmgr, finding.object) in side.stays
     causes = {stay.cause for stay in chain.from_iterable(side.stays.values())}
     return finding.kind == Kind.STOPPED and finding.object in causes
