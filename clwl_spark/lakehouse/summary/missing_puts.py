@@ -20,11 +20,11 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import first_names
+from clwl_spark.lakehouse.counts.feed_senders import read_feed_volume
 from clwl_spark.lakehouse.counts.reading import paths_of
 from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.coverage.feeds import feed_loads, given_up_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
-from clwl_spark.lakehouse.load.loaded.feed_senders import read_feed_volume
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone

@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 
 import clwl_spark as cw
-from clwl_spark.lakehouse.load.loaded.feed_senders import Sender, read_feed_volume, senders_to_text
+from clwl_spark.lakehouse.counts.feed_senders import Sender, read_feed_volume, senders_to_text
 
 MONDAY = datetime(2026, 6, 1, tzinfo=UTC)
 NAMES = ["WEB", "TILL", "HUB"]

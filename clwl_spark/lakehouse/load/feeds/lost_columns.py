@@ -10,8 +10,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from clwl_spark.lakehouse.counts.feed_senders import Sender, expected_columns
 from clwl_spark.lakehouse.load.feeds.model import Delivery
-from clwl_spark.lakehouse.load.loaded.feed_senders import Sender, expected_columns
 from clwl_spark.lakehouse.load.write.frames import SenderSurvey
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c

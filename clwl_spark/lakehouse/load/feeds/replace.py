@@ -19,6 +19,7 @@ from datetime import UTC, datetime
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.counts.feed_senders import Sender, senders_to_text
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id, without_repeated_ids
 from clwl_spark.lakehouse.load.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.lakehouse.load.feeds.losses import describe_loss
@@ -40,7 +41,6 @@ from clwl_spark.lakehouse.load.inputs.record_sources import NothingLoadedError
 from clwl_spark.lakehouse.load.kept.columns import store_types
 from clwl_spark.lakehouse.load.linking.link import link_period
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedChange
-from clwl_spark.lakehouse.load.loaded.feed_senders import Sender, senders_to_text
 from clwl_spark.lakehouse.load.model import LoadWarning
 from clwl_spark.lakehouse.load.read.record_files import TraceNotes
 from clwl_spark.lakehouse.load.summary import LoadSummary

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.counts.feed_senders import HALF_HOUR
 from clwl_spark.lakehouse.load.compare.overlap import (
     IS_REPEAT,
     has_message_id,
@@ -19,7 +20,6 @@ from clwl_spark.lakehouse.load.compare.overlap import (
 )
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
-from clwl_spark.lakehouse.load.loaded.feed_senders import HALF_HOUR
 from clwl_spark.lakehouse.load.loaded.numbering import (
     LastPuts,
     prefix_restarted_frame,
