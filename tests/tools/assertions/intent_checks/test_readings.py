@@ -33,7 +33,7 @@ HANDLES = {
     "GATE": None,
 }
 """The handles that take each estate's 60 puts an hour in turn. Only FREE does not bind on open."""
-OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL", "HOME")
+OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL", "HOME", "WAIT")
 WEIGHTS = {
     "RANK": (95, 5),
     "SMALL": (95, 2),
@@ -82,6 +82,9 @@ IN_BOTH = {
 IN_THE_JOB = {
     **expecting("ok", share("SEEN"), limit("SEEN", 30)),
     **expecting("harm", limit("SEEN", 29)),
+    # Messages that wait for both channels count once they have arrived.
+    **expecting("ok", share("WAIT"), limit("WAIT", 30)),
+    **expecting("harm", limit("WAIT", 29)),
     # The handle may have chosen B before B was suspended.
     **expecting("unknown", ["load(STAYS.Q on STAYS.B) <= 90 per hour"], saying="each handle"),
     **expecting("ok", share("RESUME"), share("ENABLE"), share("SLOW")),
@@ -103,7 +106,9 @@ def estates():
     queues = [(*row[:3], row[3] | {"clwluseq": "ANY"}) for row in queues]
     channels += [("GATE.GW", "FRONT", {}), ("GATE.GW", "GATE", {})]
     queues.append(("GATE.GW", "GATE.ANY", "FRONT", {"qtype": "QREMOTE"}))
-    tables = tables_of(channels, queues)
+    sender = {"qmgr": "WAIT.APP", "chltype": "CLUSSDR"}
+    status = [sender | {"channel": f"WAIT.WAIT.{to}", "remote_qmgr": f"WAIT.{to}"} for to in "AB"]
+    tables = tables_of(channels, queues, status)
 
     def history(table, change):
         times = {hour: DAY + timedelta(hours=hour) for hour in (0, 2, 6, 10)}
@@ -117,7 +122,11 @@ def estates():
     def of_queues(rows, hour):
         return rows.assign(put_enabled=(rows["qmgr"] != "ENABLE.B") | (hour != 2))
 
+    def of_status(rows, hour):
+        return rows.assign(status="RETRYING" if hour == 2 else "RUNNING")
+
     return {
+        "channel_status": history("channel_status", of_status),
         "queue_managers": tables["queue_managers"].assign(at=DAY),
         "cluster_channels": history("cluster_channels", of_channels),
         "queues": history("queues", of_queues),
@@ -145,6 +154,7 @@ def puts():
     for name, handles in HANDLES.items():
         put(name, 60, handles=handles or [None])
     put("STAYS", 60, hours=[12], handles=[1])
+    put("WAIT", 60, range(1, 8))
     put("ODD", 61)
     put("HOME", 61, sender="A")
     put("TURN", 18, range(24), "QR")
