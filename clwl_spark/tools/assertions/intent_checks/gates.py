@@ -235,7 +235,7 @@ class _Causes:
             elif host in change.lost and change.until:
                 times.append(change.until)
         last = max((time for time in times if time < hour + _HOUR), default=None)
-        return last and hour_text(last, self._context.zone)
+        return hour_text(last, self._context.zone) if last else None
 
     def breaches_of(self, statement: Statement, bad_hours: Sequence[BadHour]) -> Iterator[_Breach]:
         """Yield a breach for each run of consecutive hours with one name, verdict and cause."""

@@ -302,7 +302,7 @@ class HourlyCheck:
 
     def _groups_by_load(self, groups: Sequence[Group], fact: LoadFact) -> dict[str, list[Group]]:
         """Return for each name of a limit the groups whose puts can add to it in the period."""
-        of_name = defaultdict(list)
+        of_name: dict[str, list[Group]] = defaultdict(list)
         for put, of_put in group_by(groups, attrgetter("put")).items():
             names = {name for group in of_put for name in _names_loaded_by(group, fact)}
             for snapshot_id in self._draws.snapshots[put]:

@@ -343,7 +343,7 @@ class _TrafficCheck:
         puts = [put for put in traffic.messages if put.qmgr not in down]
         paths = paths_during(self._paths, {outage: puts})[outage]
         for index, hour in enumerate(traffic.hours):
-            own = traffic.handles and HandlesInHour(traffic.handles, index)
+            own = HandlesInHour(traffic.handles, index) if traffic.handles else None
             counts = {put: traffic.messages[put][index] * statement.traffic_factor for put in puts}
             streams = (Stream(paths, put, count, own) for put, count in counts.items() if count)
             if hour in hours and (overload := certain_overload(fact, streams)):

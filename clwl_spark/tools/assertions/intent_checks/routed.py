@@ -101,13 +101,13 @@ class RoutedCounts:
                 *("channel", "bound"),
             )
             accepted = traffic.where("disposition <> 'refused'").join(named, "path_id")
-            ends = accepted.groupBy(
+            by_path = accepted.groupBy(
                 self._hour(),
                 *("path_id", "snapshot_id", "qmgr", "object_type", "object_name", "object_qmgr"),
                 *("bind", "has_arrived", "final_qmgr", "final_queue"),
             )
             confirmed = F.sum(F.col("confirmed") + F.col("corrected")).alias("confirmed")
-            ends = ends.agg(F.sum("messages").alias("messages"), confirmed)
+            ends = by_path.agg(F.sum("messages").alias("messages"), confirmed)
             return [
                 hops.distinct(),
                 ends,
