@@ -53,7 +53,7 @@ def by_day(history, column):
     ]
 
 
-@pytest.mark.parametrize("null", [None, float("nan"), "NaN", "n/a", "NULL", " ", ABSENT], ids=str)
+@pytest.mark.parametrize("null", [None, float("nan"), "NaN", "n/a", "NULL", " ", ABSENT])
 def test_a_column_keeps_its_last_values_until_it_returns(null):
     lost = queues("AB", put=null)
     history = completed(queues("AB", put=["DISABLED", "ENABLED"]), lost, lost, queues(put="Y"))
