@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.read.records import UNDATED_DUMP
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import INGEST_REJECTS
 from clwl_spark.tables import columns as c
@@ -104,17 +104,23 @@ def _under_undated_dumps(inquiry: Inquiry) -> Iterator[EndingCount]:
 def _in_holes(inquiry: Inquiry) -> Iterator[EndingCount]:
     """Yield the failures on a queue manager that follow from its last known state.
 
-    Messages wait for the status of their sender, and fail for the definitions where they are.
+    Messages wait for the status of their channel, and fail for the definitions where they are.
     """
-    failing = {ending.qmgr for ending, _ in inquiry.dispositions.endings if ending.is_harm}
+    harmful = (ending for ending, _ in inquiry.dispositions.endings if ending.is_harm)
+    needed = set().union(*map(_sources_of, harmful))
     sources_by_span = defaultdict(set)
     for period in inquiry.coverage:
-        is_hole = period.hole and period.kind != SourceKind.FEED
-        if is_hole and period.span.overlaps(inquiry.span) and period.source in failing:
-            sources_by_span[period.span].add((period.kind, period.source))
+        source = (period.kind, period.source, period.channel)
+        if period.hole and source in needed and period.span.overlaps(inquiry.span):
+            sources_by_span[period.span].add(source)
     for span, sources in sources_by_span.items():
         for count in _failures_during(inquiry, span):
-            ending = count.ending
-            waits = ending.disposition == Disposition.WAITING or ending.reason == _QUEUE_FULL
-            if (SourceKind.STATUS if waits else SourceKind.DEFINITIONS, ending.qmgr) in sources:
+            if sources & _sources_of(count.ending):
                 yield count
+
+
+def _sources_of(ending: Ending) -> set[tuple[SourceKind, str, str]]:
+    """Return the kind, source and channel of the holes that can make a failure a guess."""
+    if ending.disposition == Disposition.WAITING or ending.reason == _QUEUE_FULL:
+        return {(SourceKind.STATUS, ending.qmgr, channel) for channel in ("", ending.channel)}
+    return {(SourceKind.DEFINITIONS, ending.qmgr, "")}
