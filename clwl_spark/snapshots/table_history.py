@@ -27,7 +27,13 @@ from clwl_spark.rows import group_by, without_empty
 from clwl_spark.snapshots.from_frames import UserTable
 from clwl_spark.snapshots.table_columns import AS_OF, IS_DELETED, STATED_TIME, VALID_TO
 from clwl_spark.snapshots.table_gaps import StatedColumns, stated_columns
-from clwl_spark.snapshots.table_values import NULL_WORDS, InvalidRow, clean_rows, convert_values
+from clwl_spark.snapshots.table_values import (
+    NULL_WORDS,
+    InvalidRow,
+    clean_rows,
+    convert_values,
+    row_text,
+)
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize.spellings import PADDING
@@ -39,6 +45,7 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 _UNCERTAIN: Final = " uncertain "
 _UNCONFIRMED: Final = " unconfirmed "
 _DLT_END: Final = "_dlt_valid_to"
+_CLOCK_ERROR: Final = timedelta(minutes=30)
 _FAR: Final = timedelta(days=3653)
 """An end that is this far in the future, such as 9999-12-31, means that the row is current."""
 
@@ -217,6 +224,29 @@ class TableHistory:
         captures, invalid = self._captures(sorted(times))
         self.invalid += invalid
         return captures
+
+    def reject_future(self, times: Collection[datetime]) -> None:
+        """Add to `invalid` the first row of each export among some times that is dated ahead.
+
+        It would replace the real exports of that time. A history with an end column can state a
+        planned change.
+        """
+        latest = datetime.now(UTC) + _CLOCK_ERROR
+        # A local time in a repeated hour has its rows under the earlier of its two times.
+        ahead = sorted({self._first_passes.get(time, time) for time in times if time > latest})
+        if self.has_ends or not ahead:
+            return
+        table = self._table
+        texts, positions = self._rows_at(ahead)
+        for first, *others in filter(None, positions.values()):
+            (cells,) = texts.slice(first, 1).to_pylist()
+            row = row_text(table.table, table.labels, cells, ())
+            row += f"; {len(others) + 1:,} such row(s)"
+            reason = "is in the future; check the exporter's clock and --time-zone"
+            value = str(cells[STATED_TIME])
+            self.invalid.append(
+                InvalidRow(table.table.name, table.labels[AS_OF], value, row, reason)
+            )
 
     def _mark_of(self, hour: list[datetime], times: Sequence[datetime]) -> str:
         """Describe the period that a repeated hour leaves in doubt; '' if nothing changes in it."""

@@ -315,11 +315,11 @@ def _invalid_rows(
     for cells, reason in faulty:
         # A row without a valid key can be found only by its other cells.
         others = [name for name in cells if cells[name]] if column in table.keys else []
-        row = _row_text(table, labels, cells, others)
+        row = row_text(table, labels, cells, others)
         yield InvalidRow(table.name, labels.get(column, column), cells.get(column), row, reason)
 
 
-def _row_text(
+def row_text(
     table: Table, labels: Labels, cells: Mapping[str, object], others: Collection[str]
 ) -> str:
     """Describe a row as the user wrote it: by its key, some other cells, and its times."""
@@ -505,6 +505,6 @@ def repeated_keys(
         versions = texts.take(positions[:_SHOWN_VERSIONS]).to_pylist()
         first = versions[0]
         differing = [cell for cell in first if any(row[cell] != first[cell] for row in versions)]
-        both = "; and ".join(_row_text(table, labels, row, differing) for row in versions)
+        both = "; and ".join(row_text(table, labels, row, differing) for row in versions)
         value = rows[name][positions[0]].as_py()
         yield InvalidRow(table.name, labels.get(name, name), value, both, reason)

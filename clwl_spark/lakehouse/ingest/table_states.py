@@ -10,14 +10,13 @@ capture of a table of status, which applies at once. Nothing here reads a lake.
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.partial_exports import (
     DEFINING,
@@ -35,14 +34,12 @@ from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.table_history import content_digest
 from clwl_spark.tables import CAPTURES, CHANNEL_STATUS, CLUSTER_CHANNELS, QUEUE_MANAGERS, QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp
 
 DEFINITION_TABLES: Final = tuple(other_than(CONTENT, *MOMENTARY_TABLES, CAPTURES.name))
 KEPT: Final = "kept"
 """Stands for the snapshot that a queue manager's last known definitions come from."""
 _LONGEST_PAUSE: Final = timedelta(minutes=10)
 """Captures that are further apart are not of one pass over the estate, even if nothing repeats."""
-_CLOCK_ERROR: Final = timedelta(minutes=30)
 
 
 class Absence(StrEnum):
@@ -156,7 +153,6 @@ class Replay:
 
         captures = [capture for table in CONTENT for capture in self._history(table)]
         captures.sort(key=lambda capture: capture.time)
-        _reject_future(captures)
         polls = (capture for capture in captures if capture.table in MOMENTARY_TABLES)
         self._polls = group_by(polls, lambda poll: poll.time)
         definitions = [capture for capture in captures if capture.table not in MOMENTARY_TABLES]
@@ -395,20 +391,6 @@ class Replay:
             elif qmgr in self._decided:
                 capture = replace(capture, state=CaptureState.ACCEPTED)
             yield capture
-
-
-def _reject_future(captures: Iterable[TableCapture]) -> None:
-    """Fail if a new export is dated ahead, because it would replace the real ones of that time."""
-    latest = datetime.now(UTC) + _CLOCK_ERROR
-    for capture in captures:
-        # A history with an end column can state a planned change, and so can --valid-from.
-        is_export = capture.fingerprint and capture.absence != Absence.DELETED
-        if is_export and capture.time > latest and not capture.stored_in:
-            time = format_timestamp(capture.time, "seconds")
-            raise InputError(
-                f"table '{capture.table}' has rows with the time {time}, which is in the future. "
-                "Correct or delete those rows, and check the exporter's clock and --time-zone"
-            )
 
 
 def _parts_of(holding: Mapping[str, TableCapture]) -> dict[str, Part]:

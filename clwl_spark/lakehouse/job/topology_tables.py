@@ -321,8 +321,9 @@ class TableIngest:
             for time, capture in stored.items()
             if capture.fingerprint == fingerprints.get(time)
         }
-        # Frequent polls are mostly equal, and one time is read for all that have the same rows.
         unknown = sorted(fingerprints.keys() - captures.keys())
+        history.reject_future(unknown)
+        # Frequent polls are mostly equal, and one time is read for all that have the same rows.
         samples = {fingerprints[time]: time for time in unknown}
         new_rows = history.read(samples.values())
         contents = {
