@@ -38,6 +38,7 @@ STORED_COVERAGE: Final = Table(
         text("doubt", "For a hole, the kind of doubt that it gives"),
         text("reason", "For a hole, what is missing"),
         text("remedy", "For a hole, what fills it"),
+        text(c.CHANNEL, "The only channel that a status concerns; blank = all", optional=True),
     ),
 )
 

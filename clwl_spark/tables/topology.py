@@ -288,6 +288,16 @@ ARCHIVE_FILES: Final = Table(
     ),
 )
 
+STATUS_SAVES: Final = Table(
+    "status_saves",
+    "One row per day and queue manager whose DISPLAY CHSTATUS is also saved between the dumps",
+    (
+        key(c.QMGR, "Queue manager"),
+        key("day", "Start of the day in UTC", "timestamp"),
+        text("saves", "JSON: the first file of each hour, with its time"),
+    ),
+)
+
 TABLE_CAPTURES: Final = Table(
     "table_captures",
     "One row per table and capture time in a snapshot that was built from a user's topology tables",

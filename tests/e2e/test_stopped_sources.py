@@ -33,6 +33,7 @@ SOURCES = {
     "definitions": (DEFINITIONS, ("frames", "feed frames")),
     "status": ((STATUS,), ("frames", "feed frames")),
     "scrapes": ((SCRAPES,), ("dumps", "feed files", "scrapes")),
+    "status files": ((SCRAPES,), ("dumps", "feed files", "status files")),
 }
 """Each source's tables, and the entrances of its site."""
 SHIFTS = {
@@ -51,6 +52,8 @@ def rows_of(day):
 def with_harm(row, source):
     if source in ("dumps", "definitions") and row.get("queue") == "ORDERS":
         return row | {"put_enabled": False} | {"altered": local(BAD_DAY, 5)}
+    if source == "status files" and row["at"] < local(BAD_DAY, 14):
+        return row  # The outage begins between two dumps.
     is_hit = row["table"] in SOURCES[source][0] and row.get("status") and row["qmgr"] == "APP"
     return row | {"status": "RETRYING"} if is_hit else row
 
@@ -62,6 +65,9 @@ def delivered_rows(source, damage):
         # The status is saved with the dumps, so it stops with them.
         lost = (*tables, STATUS) if source == "dumps" else tables
         bad_day = [row for row in bad_day if row["table"] not in lost]
+    elif source == "status files":
+        # The dumps' own status has no time, so it would dispute the later files.
+        bad_day = [row for row in bad_day if row["table"] != STATUS]
     rows = [row for day in HEALTHY_DAYS for row in rows_of(day)] + bad_day
     last = [row for row in rows_of(HEALTHY_DAYS[-1]) if row["table"] in tables]
     if damage in SHIFTS:
@@ -93,6 +99,7 @@ def test_a_harmful_day_is_not_ok(spark, tmp_path, source, damage):
         else:
             verdict = job.verdict
             assert job.failed
-    is_rejected = damage == "is dated in the future" and source != "scrapes"
+    # Only such a scrape is skipped, and a file's name is no date if its year is that far ahead.
+    is_rejected = damage == "is dated in the future" and SOURCES[source][0] != (SCRAPES,)
     damaged = "from the future" if is_rejected else "unknown"
     assert verdict == ("harm" if damage == "none" else damaged)

@@ -19,7 +19,8 @@ from clwl_spark.lakehouse.counts.held import without_delay
 from clwl_spark.lakehouse.counts.quarantined import split_at_quarantines
 from clwl_spark.lakehouse.counts.reading import TOTAL_TIMES, Counts, weighted_columns
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
+from clwl_spark.lakehouse.store.time_ranges import END, micros_or
+from clwl_spark.lakehouse.stored_snapshots.scrapes import first_listings
 from clwl_spark.mq.text.lists import join_names, other_than
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, Disposition, End
@@ -135,6 +136,8 @@ class DispositionCounts:
     delays: Delays = Delays()
     new_causes: Collection[str] = ()
     """The keys of the root causes that the previous job did not report. They rank first."""
+    scraped_senders: Collection[str] = ()
+    """The queue managers that have the status of some channels from scrapes."""
 
     def without(self, removed: Sequence[EndingCount]) -> "DispositionCounts":
         """Return these counts less some messages, which are matched by ending and not by put."""
@@ -235,10 +238,13 @@ class DispositionCounts:
 
     def _assumptions_text(self) -> str:
         """Name the channel statuses and dynamic queues that were only assumed."""
-        # An ending with the cause NO_STATUS names a queue manager whose channels are assumed to
-        # run.
-        qmgrs = (count.ending.qmgr for count in self.counts if count.ending.cause == NO_STATUS)
-        missing_status = describe_missing_status(qmgrs)
+        assumed = (count.ending for count in self.counts if count.ending.cause == NO_STATUS)
+        missing_status = describe_missing_status(
+            f"{ending.channel} on {ending.qmgr}"
+            if ending.qmgr in self.scraped_senders
+            else ending.qmgr
+            for ending in assumed
+        )
         dynamic_queues = describe_dynamic_queues(ending for ending, _ in self.endings)
         return f"{missing_status} {dynamic_queues}".strip()
 
@@ -559,17 +565,21 @@ def sum_completed(completed: CompletedHops, by_put: Collect | None = None) -> Di
 
 
 def _without_scraped_assumptions(lake: Lake, counts: DispositionCounts) -> DispositionCounts:
-    """Drop the notes about a missing status for scraped senders, whose snapshots may have none."""
+    """Drop the notes about a missing status for scraped channels, whose snapshots may have none."""
     if lake.memory is not None or all(count.ending.cause != NO_STATUS for count in counts.counts):
         return counts
-    until = lake.span.until
-    scraped = {qmgr for qmgr, times in scrape_times(lake).items() if not until or times[0] < until}
+    until = micros_or(lake.span.until, END)
+    listed = {channel for channel, time in first_listings(lake).items() if time < until}
+    scraped = {qmgr for qmgr, _ in listed}
+    # The notes that release 2.0 has stored name no channel.
+    listed |= {(qmgr, "") for qmgr in scraped}
     others = [
         count
         for count in counts.counts
-        if count.ending.cause != NO_STATUS or count.ending.qmgr not in scraped
+        if count.ending.cause != NO_STATUS
+        or (count.ending.qmgr, count.ending.channel) not in listed
     ]
-    return replace(counts, counts=others)
+    return replace(counts, counts=others, scraped_senders=scraped)
 
 
 def count_by_put(completed: CompletedHops, collect: Collect) -> Sequence[EndingCount]:

@@ -1,8 +1,8 @@
 """Decide which pauses of a source are too long. Source: SEMANTICS S11.
 
-A *delivery* is an export of definitions, a poll of a sender's status, or a scrape that lists a
-channel. A *pause* is the time from one delivery until the next. Only earlier deliveries decide how
-long a pause may be, so a later job finds the same holes.
+A *delivery* is an export of definitions, a poll or a file of a sender's status, or a scrape that
+lists a channel. A *pause* is the time from one delivery until the next. Only earlier deliveries
+decide how long a pause may be, so a later job finds the same holes.
 
 Times are in microseconds. A year has many deliveries and few long pauses, so arrays find those.
 """
@@ -28,6 +28,8 @@ RECENT: Final = 8
 """This many deliveries show a schedule."""
 EXPORT_REACH: Final = timedelta(hours=3)
 """A nightly export also covers the puts of this time before it."""
+GIVEN_UP: Final = timedelta(days=8)
+"""After this time without scrapes or status files, the status of a capture is enough again."""
 _LONGEST_REACH: Final = 4 * HOUR
 _SHORTEST_INTERVAL: Final = HOUR
 """The lake keeps only one of each hour's equal polls, so no shorter interval can be seen."""

@@ -55,7 +55,7 @@ class SourcePeriod:
     Attributes:
         source: the name of a feed or a queue manager; blank = all sources of this kind.
         until: the exclusive end; None = it has not ended.
-        channel: the only channel that a hole in a sender's status concerns; blank = all.
+        channel: the only channel that a period of a sender's status concerns; blank = all.
     """
 
     kind: SourceKind
@@ -89,6 +89,7 @@ class SourcePeriod:
             "doubt": self.hole and self.hole.kind.value,
             "reason": self.hole and self.hole.reason,
             "remedy": self.hole and self.hole.remedy,
+            "channel": self.channel,
         }
 
     def to_json(self) -> Row:

@@ -6,14 +6,14 @@ lists. A site can have both scrapes and captured status, so each fills holes of 
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cache, reduce
 from operator import attrgetter, or_
 from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.captures import newest_put
-from clwl_spark.lakehouse.coverage.pauses import Deliveries, overdue_pauses
+from clwl_spark.lakehouse.coverage.pauses import GIVEN_UP, Deliveries, overdue_pauses
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod, times_of
 from clwl_spark.lakehouse.coverage.status import status_periods
 from clwl_spark.lakehouse.store.lake import Lake
@@ -27,8 +27,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
-_GIVEN_UP: Final = timedelta(days=8)
-"""After this time without scrapes, a sender's captured status is enough again."""
 _REMEDY: Final = (
     "Load the missing scrapes and run the job again. The exporter must monitor all sending "
     "channels, and with showInactiveChannels it also lists the idle ones. If such a pause is "
@@ -51,7 +49,7 @@ def all_status_periods(context: Context) -> Iterator[SourcePeriod]:
             scraped_times[channel] = TimeRanges.of([(int(listed.times[0]), END)]) & ~times_of(holes)
             for hole in holes:
                 # A daily capture misses the outages that the scrapes would have shown.
-                given_up = TimeRanges.during(TimeSpan(hole.since + _GIVEN_UP))
+                given_up = TimeRanges.during(TimeSpan(hole.since + GIVEN_UP))
                 yield from hole.within(~(captured_times & given_up))
         yield from _with_scrapes(context.lake, qmgr, periods, scraped_times)
     for periods in captured.values():
@@ -77,17 +75,21 @@ def _holes(
 def _with_scrapes(
     lake: Lake, qmgr: str, captured: Sequence[SourcePeriod], scraped: Mapping[str, TimeRanges]
 ) -> Iterator[SourcePeriod]:
-    """Yield a sender's scraped periods, and what they leave of its captured periods and holes.
+    """Yield a sender's scraped and captured periods, and what the scrapes leave of its holes.
 
     `scraped` has the times that the scrapes cover, by channel.
     """
     any_scraped = reduce(or_, scraped.values())
     whole = SourcePeriod(SourceKind.STATUS, qmgr, from_epoch_micros(any_scraped.start), None)
-    yield from whole.within(any_scraped)
+    for channel, times in scraped.items():
+        yield from replace(whole, channel=channel).within(times)
     channels = cache(lambda: _captured_channels(lake, qmgr))
     for period in captured:
+        if not period.hole:
+            yield period
+            continue
         yield from period.within(~any_scraped)
-        for channel in channels() if period.hole else ():
+        for channel in channels():
             unlisted = any_scraped & ~scraped.get(channel, NEVER)
             yield from replace(period, channel=channel).within(unlisted)
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cache, partial
 from itertools import chain
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow.compute as pc
@@ -32,6 +32,8 @@ from clwl_spark.lakehouse.coverage.pauses import (
     rounds_of,
 )
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod, times_of
+from clwl_spark.lakehouse.coverage.status_files import overdue_saves
+from clwl_spark.lakehouse.ingest.status_saves import read_saves
 from clwl_spark.lakehouse.ingest.table_states import Absence
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END
@@ -50,6 +52,11 @@ _SUPPLY: Final = (
 _REMEDY_OF_CAPTURES: Final = (
     f"{_SUPPLY}. If you capture the status only now and then, or only of channels in trouble, add "
     "`--set status_lists_only_trouble=true` to every job"
+)
+_REMEDY_OF_FILES: Final = (
+    "Supply the missing files of DISPLAY CHSTATUS and run the job again. If such a pause is "
+    "normal, or you now save the status less often, state the longest pause in the setting "
+    "max_status_age"
 )
 # With that setting, another sender's change would end an outage in a log of changes.
 _REMEDY_OF_HISTORIES: Final = (
@@ -74,7 +81,8 @@ def status_periods(context: Context) -> Iterator[SourcePeriod]:
         if any(row["fingerprint"] for row in rows)
     }
     whole = [capture for capture in captures if capture.snapshot_id not in histories]
-    yield from _periods_of_whole_captures(context, whole, rows_by_snapshot)
+    periods = list(_periods_of_whole_captures(context, whole, rows_by_snapshot))
+    yield from _with_stopped_files(context, periods, whole)
     by_table = group_by(chain.from_iterable(histories.values()), itemgetter(c.TABLE))
     # Both tables can cover the same period.
     yield from {
@@ -132,6 +140,27 @@ def _periods_of_whole_captures(
                 del last_polls[qmgr]
     for qmgr, since in covered_since.items():
         yield SourcePeriod(SourceKind.STATUS, qmgr, since, end)
+
+
+def _with_stopped_files(
+    context: Context, periods: Sequence[SourcePeriod], captures: Sequence[Capture]
+) -> Iterator[SourcePeriod]:
+    """Cut a hole into the covered periods wherever the files between the dumps are overdue."""
+    settings = context.settings
+    by_sender = group_by(periods, attrgetter("source"))
+    # With that setting, no file is due while no channel is in trouble.
+    saves = {} if settings.status_lists_only_trouble else read_saves(context.lake)
+    last_put = cache(partial(newest_put, context.lake))
+    for qmgr in saves.keys() & by_sender.keys():
+        own = by_sender.pop(qmgr)
+        covered = times_of(period for period in own if not period.hole)
+        holes: list[SourcePeriod] = []
+        for late, times in overdue_saves(saves[qmgr], captures, settings, last_put()):
+            hole = _hole(qmgr, late.last, late.since, late.until, _REMEDY_OF_FILES)
+            holes += hole.within(times & covered)
+        yield from holes
+        yield from chain.from_iterable(period.within(~times_of(holes)) for period in own)
+    yield from chain.from_iterable(by_sender.values())
 
 
 def _senders_of_older_tables(rows: Sequence[Row]) -> set[str]:

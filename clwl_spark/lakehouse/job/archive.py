@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.ingest.compressed_days import find_compressed_days
 from clwl_spark.lakehouse.ingest.gaps import GapPolicy
 from clwl_spark.lakehouse.ingest.ingest import IngestSettings, IngestSummary
 from clwl_spark.lakehouse.ingest.revisions import disputed_snapshots, start_of
+from clwl_spark.lakehouse.ingest.status_saves import record_saves
 from clwl_spark.lakehouse.ingest.whole_capture import has_puts_of_retired
 from clwl_spark.lakehouse.job.ingest import KEPT_STATUS, Captures, ingest_sources
 from clwl_spark.lakehouse.runs.horizon import horizon
@@ -101,9 +102,12 @@ def ingest_captures(context: Context, captures: Captures) -> IngestedCaptures:
         archive = _Archive(context, captures, copies, sources, index)
         history = group_captures(entries, context.settings.max_dump_lag)
         if _is_history(history):
-            return _ingest_as_history(archive, entries, history)
-        is_of_one_time = len(history) <= 1 and not any(map(outdated_dumps, history))
-        return _ingest_as_one_capture(archive, entries, is_of_one_time=is_of_one_time)
+            ingested = _ingest_as_history(archive, entries, history)
+        else:
+            is_of_one_time = len(history) <= 1 and not any(map(outdated_dumps, history))
+            ingested = _ingest_as_one_capture(archive, entries, is_of_one_time=is_of_one_time)
+    record_saves(context.lake, entries, read_log(context.lake, ingested.summary.snapshot_id))
+    return ingested
 
 
 def _ingest_as_history(

@@ -18,7 +18,7 @@ from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ORIGIN
-from clwl_spark.tables.timestamps import LAST, from_epoch_micros
+from clwl_spark.tables.timestamps import LAST, from_epoch_micros, to_epoch_micros
 
 IS_SCRAPE: Final = pc.field(ORIGIN).isin([Origin.SCRAPE.value])
 _DOWN: Final = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
@@ -61,6 +61,14 @@ def scrape_times(lake: Lake) -> dict[str, ScrapeTimes]:
         qmgr.as_py(): ScrapeTimes(np.unique(times.values.cast(pa.int64())))
         for qmgr, times in zip(by_qmgr[c.QMGR], by_qmgr[f"{AT}_list"], strict=True)
     }
+
+
+def first_listings(lake: Lake) -> dict[tuple[str, str], int]:
+    """Return when a scrape first listed each (queue manager, channel), in microseconds."""
+    rows = _stored_scrapes(lake, c.QMGR, c.CHANNEL, AT)
+    firsts = rows.group_by([c.QMGR, c.CHANNEL]).aggregate([(AT, "min")])
+    listed = column_tuples(firsts, c.QMGR, c.CHANNEL, f"{AT}_min")
+    return {(qmgr, channel): to_epoch_micros(time) for qmgr, channel, time in listed}
 
 
 def channel_listings(lake: Lake) -> dict[str, dict[str, Listings]]:

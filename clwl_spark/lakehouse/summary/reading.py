@@ -44,6 +44,7 @@ from clwl_spark.tables import (
     OUTCOMES,
     REJECTED_MESSAGES,
     STATUS_EVENTS,
+    STATUS_SAVES,
     STORED_DOUBTS,
     TIMELINE_GAPS,
     TOLERANCES,
@@ -105,6 +106,7 @@ _OTHER_TABLES: Final = (
     TIMELINE_GAPS,
     TOLERANCES,
     ARCHIVE_FILES,
+    STATUS_SAVES,
 )
 ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLES))
 """A cached account is valid until one of these tables changes."""

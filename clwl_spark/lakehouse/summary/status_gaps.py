@@ -1,6 +1,6 @@
 """Find the messages that a queue manager has sent while its channel status was not covered."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 import pyarrow as pa
@@ -8,10 +8,11 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.corrections.trust import undecided_hops
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.coverage.periods import HoleKind
+from clwl_spark.lakehouse.coverage.periods import HoleKind, SourcePeriod
 from clwl_spark.lakehouse.store.time_ranges import micros_or
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.unlisted_channels import plans_that_may_avoid_them, unlisted_holes
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow
@@ -33,11 +34,21 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
 
     An idle channel has no status, so a hole that no message needs is no doubt.
     """
+    yield from _needed(inquiry, inquiry.coverage)
+    unlisted = list(unlisted_holes(inquiry))
+    # Most are of a host that came later, so the plans are read only if messages need one.
+    if any(_needed(inquiry, unlisted)):
+        yield from _needed(inquiry, unlisted, plans_that_may_avoid_them(inquiry))
+
+
+def _needed(
+    inquiry: Inquiry, periods: Iterable[SourcePeriod], exempt_plans: Collection[int] = ()
+) -> Iterator[Doubt]:
     # A message that waits can need a status after the end of the period in which it was put.
     from_period_on = TimeSpan(inquiry.span.since, None)
     holes = [
         (period, period.hole)
-        for period in inquiry.coverage
+        for period in periods
         if period.hole
         and period.hole.kind == HoleKind.STATUS_GAP
         and period.span.overlaps(from_period_on)
@@ -60,7 +71,7 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
         }
         for number, (period, hole) in enumerate(holes)
     ]
-    periods = frame_from_arrow(inquiry.lake.spark, pa.Table.from_pylist(rows))
+    spans = frame_from_arrow(inquiry.lake.spark, pa.Table.from_pylist(rows))
 
     # A row stands for WEIGHT messages, which were put from `put_time` to LAST_PUT. DELAYED_UNTIL is
     # when the hop took place if they have waited.
@@ -69,12 +80,14 @@ def needed_status_holes(inquiry: Inquiry) -> Iterator[Doubt]:
     hop_name = F.when(is_in_cluster, F.col(c.CHANNEL)).otherwise(F.col(c.XMITQ))
     table = F.when(is_in_cluster, CHANNEL_STATUS.name).otherwise(MESSAGE_CHANNEL_STATUS.name)
     sent = hops.where(F.col(HAPPENS) & (hop_name != ""))
+    if exempt_plans:
+        sent = sent.where(~F.coalesce(F.col(c.PLAN_ID).isin(*exempt_plans), F.lit(False)))
     lacks_table = (F.col(_TABLE) == "") | (F.col(_TABLE) == table)
     lacks_channel = (F.col(_HOP_NAME) == "") | (F.col(_HOP_NAME) == hop_name)
     first_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, c.PUT_TIME))
     last_use = F.unix_micros(F.coalesce(DELAYED_UNTIL, LAST_PUT))
     totals = (
-        sent.join(broadcast(periods), AT_QMGR)
+        sent.join(broadcast(spans), AT_QMGR)
         .where(lacks_table & lacks_channel)
         .where((last_use >= F.col("since")) & (first_use < F.col("until")))
         .groupBy(_HOLE)

@@ -14,6 +14,7 @@ from clwl_spark.mq.read.dumps import COLLECTED, find_dumps, is_failed_dump
 from clwl_spark.mq.text.archives import ArchiveError
 from clwl_spark.mq.text.encoding import EncodingError
 from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.snapshots.input_files import read_texts
 from clwl_spark.spark.filesystem.locations import source_name
 
@@ -27,6 +28,9 @@ _COMMAND: Final = re.compile(r"\b(?:DEF|DEFINE|ALTER|SET)\s++[A-Z]++\s*+[(\n+]|\
 _RECEIVER: Final = re.compile(r"DEFINE CHANNEL\(([^()]++)\)[\s+]*+CHLTYPE\(CLUSRCVR\)")
 _ALL_QUEUES: Final = re.compile(r"\bDIS(?:PLAY)? +(?:Q|QUEUE|QL|QLOCAL) *\(\*\)(?!.*(?:WHERE|QCL))")
 _STATUS: Final = re.compile(r"STATUS|CLUSQMGR|QCLUSTER")
+_CHANNEL_STATUS: Final = re.compile(r"CHSTATUS|\bCHS\(|CHANNEL STATUS|AMQ8417")
+_DOWN_STATUSES: Final = [status for status, tier in STATUS_TIERS.items() if tier >= TIER_OF_WAITING]
+_DOWN: Final = re.compile(rf'\bSTATUS(?:\(|":\s*+")(?:{"|".join(_DOWN_STATUSES)})')
 _REMARK: Final = re.compile(r"\n[ \t]*+\*(?![ \t]*+ALT(?:DATE|TIME)).*+")
 _ECHO: Final = re.compile(r" : DIS(?:PLAY)? (.*)")
 _STATE: Final = re.compile(
@@ -62,6 +66,7 @@ class Document(NamedTuple):
         content: equal for two documents that differ only in their times and counters. It is ''
             if that is not known.
         is_utc: the stamp named its zone, and was converted to UTC.
+        channels_down: how many channels its DISPLAY CHSTATUS shows down; None = it has none.
     """
 
     file: str
@@ -75,6 +80,7 @@ class Document(NamedTuple):
     has_footer: bool = False
     content: str = ""
     is_utc: bool = False
+    channels_down: int | None = None
 
 
 def describe_file(path: Path, encoding: str | None) -> list[Document]:
@@ -120,15 +126,17 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         kind = Kind.FAILURE if is_failed_dump(name, text) else Kind.OTHER
     stamp, is_utc = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
+    channels_down = None
     if kind == Kind.STATUS:
+        if _CHANNEL_STATUS.search(upper_case):
+            channels_down = len(_DOWN.findall(upper_case))
         content = text_digest(" ".join(_STATE.findall(upper_case)))
         commands = " ".join(sorted({line.strip() for line in _ECHO.findall(upper_case)}))
         method = commands and text_digest(commands)
     else:
         content = _digest_of_commands(text)
-    yield Document(
-        file, name, 0, kind, text_digest(text), stamp, qmgrs, method, content=content, is_utc=is_utc
-    )
+    document = Document(file, name, 0, kind, text_digest(text), stamp, qmgrs, method)
+    yield document._replace(content=content, is_utc=is_utc, channels_down=channels_down)
 
 
 def _digest_of_commands(text: str) -> str:

@@ -59,17 +59,22 @@ class Entry:
         """The local time in its text, or else in its path. The minimum stands for neither."""
         if self.document.stamp:
             time = datetime.fromisoformat(self.document.stamp)
-            is_utc = self.document.is_utc
         elif self.path_time:
             time = self.path_time.time
-            is_utc = self.path_time.is_utc
         else:
             return datetime.min  # noqa: DTZ901
-        if is_utc and self.zone:
+        if self.is_utc and self.zone:
             # It must be put in order with the dumps, whose headers have the local time.
             with suppress(OverflowError):
                 return time.replace(tzinfo=UTC).astimezone(self.zone).replace(tzinfo=None)
         return time
+
+    @property
+    def is_utc(self) -> bool:
+        """Whether its text, or else its path, states the time in UTC."""
+        if self.document.stamp:
+            return self.document.is_utc
+        return bool(self.path_time and self.path_time.is_utc)
 
     @property
     def is_dated(self) -> bool:

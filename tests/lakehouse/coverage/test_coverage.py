@@ -18,6 +18,7 @@ from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.job.topology import ingest_topology
 from clwl_spark.lakehouse.migrations.format_11.table_parts import add_parts
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_values import InvalidRowsError
 
 pytestmark = pytest.mark.full
 
@@ -233,6 +234,79 @@ def test_scrapes_cover_only_the_channels_that_they_list(lake, tmp_path):
     ]
 
 
+def write_scrapes(folder, statuses):
+    """Write hourly scrapes from midnight on. `statuses` has each channel's, by sender and host."""
+    (folder / "metrics.txt").write_text(
+        "".join(
+            f"# {at(hour):%FT%TZ}\n"
+            f'ibmmq_channel_status{{channel="TO.{host}",qmgr="{qmgr}",type="CLUSSDR"}} {status}\n'
+            for (qmgr, host), by_hour in statuses.items()
+            for hour, status in enumerate(by_hour)
+            if status
+        )
+    )
+    return folder / "metrics.txt"
+
+
+@pytest.mark.core
+def test_an_idle_channels_hole_does_not_make_the_waits_on_another_a_guess(lake, tmp_path):
+    scrapes = write_scrapes(tmp_path, {("APP", "H1"): [5] * 24, ("APP", "WEB"): [3] * 4})
+    pd.concat([puts(15), puts(16, "WEB")]).to_csv(tmp_path / "puts.csv", index=False)
+    # Any doubt makes the job look for guesses. This one is about WEB.
+    tables = exports({0: estate(NAMES[:3])})
+    tables |= polls(*((hour, "WEB", "RUNNING") for hour in range(10)))
+    job = lake.daily(tables, [tmp_path / "puts.csv", scrapes], as_of="at")
+    assert ("status", "APP", 5, None) in holes(lake)
+    assert (job.verdict, [x["qmgr"] for x in job.doubts]) == ("harm", ["WEB"])
+
+
+@pytest.mark.core
+def test_a_channel_that_carries_messages_and_that_no_scrape_lists_is_a_doubt(lake, tmp_path):
+    day = [3] * 24
+    listed = {
+        ("APP", "H1"): day,  # Its rotation also uses TO.H2.
+        ("OTHER", "APP"): day,
+        ("ONE", "H1"): day,  # Its single handle may be bound to H1.
+        ("EARLY", "APP"): day[:8],  # No scrape follows its puts.
+        ("WEB", "APP"): day,  # Its puts start its channels.
+        ("WEB", "H1"): [None] * 9 + day[9:],
+        ("WEB", "H2"): [None] * 9 + day[9:],
+    }
+    senders = sorted({sender for sender, _ in listed})
+    traffic = [puts(8, sender).assign(bind="NOT_FIXED") for sender in senders if sender != "ONE"]
+    traffic.append(puts(8, "ONE").assign(bind="ON_OPEN"))
+    pd.concat(traffic).to_csv(tmp_path / "puts.csv", index=False)
+    records = [tmp_path / "puts.csv", write_scrapes(tmp_path, listed)]
+    job = lake.daily(exports({0: estate((*senders, "H1", "H2"))}), records, as_of="at")
+    assert sorted((x["kind"], x["qmgr"], x["subject"], x["size"]) for x in job.doubts) == [
+        ("STATUS_GAP", qmgr, f"TO.{host}", 5)
+        for qmgr, host in (("APP", "H2"), ("OTHER", "H1"), ("OTHER", "H2"))
+    ]
+    assert "objects.channels" in job.doubts[0]["remedy"]
+    covered = lake.sql("SELECT source, channel FROM coverage WHERE kind = 'status' AND is_covered")
+    assert set(map(tuple, covered.collect())) == {(qmgr, f"TO.{host}") for qmgr, host in listed}
+
+
+@pytest.mark.core
+def test_the_verdict_names_a_channel_that_the_scrapes_had_no_occasion_to_list(lake, tmp_path):
+    scrapes = write_scrapes(tmp_path, {("APP", "H1"): [3] * 8})
+    puts(8).to_csv(tmp_path / "puts.csv", index=False)
+    job = lake.daily(exports({0: estate()}), [tmp_path / "puts.csv", scrapes], as_of="at")
+    assert (job.verdict, "TO.H2 on APP" in str(job), "TO.H1" in str(job)) == ("ok", True, False)
+
+
+def test_an_export_from_the_future_is_rejected_with_its_column_and_row(lake):
+    tables = exports({0: estate()})
+    ahead = tables["queues"].assign(at=pd.Timestamp("2126-10-12T06:00Z"))
+    tables["queues"] = pd.concat([tables["queues"], ahead]).rename(columns={"queue": "q_name"})
+    with pytest.raises(InvalidRowsError, match="future") as raised:
+        ingest(lake, tables, topology_map={"queues.queue": "q_name"})
+    (fault,) = raised.value.rows
+    assert (fault.table, fault.column, fault.value[:10]) == ("queues", "at", "2126-10-12")
+    assert "qmgr=H1, q_name=ORDERS" in fault.row
+    assert not lake.tables.count("snapshots")
+
+
 @pytest.mark.slow
 def test_a_hole_in_the_scrapes_of_a_sender_channel_concerns_its_transmission_queue(lake, tmp_path):
     scripts = {
@@ -401,6 +475,28 @@ def test_a_rejected_statement_and_a_lost_status_are_holes_of_dumps(lake, tmp_pat
     assert last_rows(lake, "queues", "queue") == {"ORDERS"}
     lake.ingest(write_dumps(tmp_path, 2), time_zone="UTC")
     assert holes(lake) == [("definitions", "H1", 30, 54), ("status", "APP", 30, 54)]
+
+
+@pytest.mark.core
+def test_status_files_between_the_dumps_are_a_doubt_when_they_stop(lake, tmp_path):
+    archive = tmp_path / "archive"
+    archive.mkdir()
+    status = [write_dumps(archive, day) / "APP.txt" for day in range(4)][-1].read_text()
+
+    def save(hours):
+        for hour in hours:
+            (archive / f"APP-{at(hour):%FT%H%M}.txt").write_text(status)
+
+    save(range(7, 24 * 3 + 10))
+    job = lake.daily(archive, pd.concat([puts(32), puts(24 * 3 + 15)]), time_zone="UTC")
+    assert [(x["kind"], x["qmgr"], x["size"]) for x in job.doubts] == [("STATUS_GAP", "APP", 10)]
+    assert holes(lake) == [("status", "APP", 24 * 3 + 11, None)]
+
+    # The lake remembers the files that are rotated out.
+    for file in archive.glob("APP-*"):
+        file.unlink()
+    save(range(24 * 3 + 10, 24 * 4))
+    assert (lake.daily(archive, time_zone="UTC").verdict, holes(lake)) == ("ok", [])
 
 
 def test_dumps_that_come_only_after_a_change_are_never_overdue(lake, tmp_path):

@@ -177,6 +177,14 @@ def _dump(rows):
     return "\n".join([*lines, f"* Script ended on {stamp}", ""])
 
 
+def _status_file_name(row):
+    return f"status/{row['qmgr']}-{row['at'].astimezone(ZONE):%FT%H%M}.txt"
+
+
+def _status_file(rows):
+    return _dump([row | {"table": STATUS} for row in rows])
+
+
 def _scrapes(rows):
     lines = []
     for row in rows:
@@ -200,6 +208,7 @@ ENTRANCES = {
     "feed files": Entrance("records", [PUTS], lambda row: f"{row['qmgr']}.csv", _csv),
     "feed frames": Entrance("records", [PUTS], lambda _: PUTS),
     "scrapes": Entrance("records", [SCRAPES], lambda row: f"{row['qmgr']}.prom", _scrapes),
+    "status files": Entrance("topology", [SCRAPES], _status_file_name, _status_file),
 }
 
 
