@@ -13,14 +13,22 @@ from typing import Final
 
 from pyspark.sql import Column, DataFrame, Window, WindowSpec
 from pyspark.sql import functions as F
-from pyspark.sql.types import ArrayType, MapType, StructField, StructType, UserDefinedType
+from pyspark.sql.types import (
+    ArrayType,
+    MapType,
+    StringType,
+    StructField,
+    StructType,
+    UserDefinedType,
+)
 
 from clwl_spark.mq.text.lists import among
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.user_frames import quoted_column
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.normalize.by_spark import parse_identifier, unpadded
+from clwl_spark.tables.normalize import spellings
+from clwl_spark.tables.normalize.by_spark import parse_identifier, standard_option, unpadded
 from clwl_spark.tables.portable import VARIANT_TYPES
 from clwl_spark.tables.require import to_timestamps
 from clwl_spark.tables.routing import KEPT_VALUES
@@ -113,6 +121,13 @@ def with_put_seq(
     return joined.withColumn(c.PUT_SEQ, put_seq).drop(_LAST_SENDER, LAST_PUT_SEQ)
 
 
+def _value(column: StructField) -> Column:
+    """Return a property in a form that is equal for all spellings of an option."""
+    name = column.name.lower()
+    is_option = name in spellings.OPTIONS and isinstance(column.dataType, StringType)
+    return standard_option(name) if is_option else sort_key(column)
+
+
 def _is_copy(messages: DataFrame, sender: Column, in_order: WindowSpec) -> Column:
     types = {name.lower(): type_ for name, type_ in messages.dtypes}
     is_binary = types[c.MESSAGE_ID] == "binary"
@@ -120,7 +135,7 @@ def _is_copy(messages: DataFrame, sender: Column, in_order: WindowSpec) -> Colum
     names = among((c.OBJECT_NAME, c.OBJECT_QMGR), types)
     keys = [ids, *(unpadded(F.coalesce(F.col(name).cast("string"), F.lit(""))) for name in names)]
     equal = [key == F.lag(key).over(in_order) for key in (F.col(c.PUT_TIME), *keys)]
-    properties = (sort_key(field) for field in messages.schema if field.name.lower() in PROPERTIES)
+    properties = (_value(field) for field in messages.schema if field.name.lower() in PROPERTIES)
     equal += [cells.eqNullSafe(F.lag(cells).over(in_order)) for cells in properties]
     is_identified = has_id(ids) & (count_times(Window.partitionBy(sender, *keys)) <= MOST_TIMES)
     return F.coalesce(reduce(and_, equal) & is_identified, F.lit(False))
