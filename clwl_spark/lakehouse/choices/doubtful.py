@@ -54,7 +54,7 @@ class DoubtfulPuts(NamedTuple):
         puts = f"{self.target.target} from {self.target.qmgr}"
         unknown = _UNKNOWN_FACTS[cohort.chooser].format(puts=puts, qmgr=cohort.place.qmgr)
         fate = ": ".join(filter(None, (ending.phrase, ending.detail)))
-        return f"{unknown} {host}, messages (up to {self.messages:,}) are {fate}"
+        return f"{unknown} {host}, messages (up to {self.messages:,}) would be {fate}"
 
 
 def guessed_failures(risks: Sequence[Risk], failures: Sequence[EndingCount]) -> list[EndingCount]:

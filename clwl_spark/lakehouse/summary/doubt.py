@@ -51,6 +51,12 @@ class DoubtKind(StrEnum):
 UNDELIVERED: Final = "undelivered"
 """The subject of a BEFORE_FIRST_CAPTURE doubt about messages that may have arrived after all."""
 
+_PREMISES: Final = {
+    DoubtKind.UNSTATED_HANDLES: "If each put has its own open",
+    DoubtKind.UNKNOWN_CHOICE: "If MQ chose as the simulation did",
+}
+"""What the counts rest on, for the doubts that can name it."""
+
 NOTHING_ROUTED: Final = Assessment(Verdict.UNKNOWN, "there were no new messages to route.")
 
 
@@ -158,6 +164,5 @@ def assess(counted: Assessment | None, doubts: Sequence[Doubt]) -> Assessment:
     verdict = verdict_on_readings(holds_in_all=False, holds_in_some=counted.verdict != Verdict.HARM)
     if verdict == Verdict.HARM:
         return replace(counted, summary=f"{counted.summary} In addition, {text}")
-    return replace(
-        counted, verdict=verdict, summary=f"{text} If the counts are right, {counted.summary}"
-    )
+    premise = _PREMISES.get(worst.kind, "If the counts are right")
+    return replace(counted, verdict=verdict, summary=f"{text} {premise}, {counted.summary}")
