@@ -9,7 +9,7 @@
 -- column doubt: For a hole, the kind of doubt that it gives
 -- column reason: For a hole, what is missing
 -- column remedy: For a hole, what fills it
--- column channel: The only channel that a period of status concerns, as in scrapes; blank = all
+-- column channel: The only channel that a period of status concerns; blank = all
 SELECT p.kind, p.source, p.since, p.until, p.is_covered, p.doubt, p.reason, p.remedy,
   coalesce(p.channel, '') AS channel
 FROM stored_coverage AS p
