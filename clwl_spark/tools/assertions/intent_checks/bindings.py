@@ -1,6 +1,6 @@
 """Find how far bound messages can take a share or a load, whichever hosts their opens chose."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from clwl_spark.checks.binding_notes import keeps_its_choice
@@ -8,9 +8,9 @@ from clwl_spark.mq.vocabulary import Via
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Hop, Put
+from clwl_spark.routing.paths.model import Branch, Hop, Put
 from clwl_spark.routing.paths.readings import Extent
-from clwl_spark.tools.assertions.intent_checks.flows import load_by_route, load_of
+from clwl_spark.tools.assertions.intent_checks.flows import Portion, load_by_route, load_of
 from clwl_spark.tools.assertions.intent_checks.judgement import NEGLIGIBLE, Swing, sum_of
 from clwl_spark.tools.assertions.model import LoadFact
 from clwl_spark.tools.shared.loads.handles import Handles, channel_reason
@@ -38,12 +38,82 @@ class HandlesInHour(NamedTuple):
 
 
 class Stream(NamedTuple):
-    """The messages of one put in one hour. Without `handles`, nothing is known about those."""
+    """The messages of one put in one hour. Without `handles`, nothing is known about those.
+
+    Attributes:
+        kept: the hops at which older handles can have other routes, with those routes.
+    """
 
     paths: Paths
     put: Put
     messages: float
     handles: HandlesInHour | None
+    kept: Sequence[FlowHop] = ()
+
+
+class Reach(NamedTuple):
+    """A route's share of the choices, and how much a message on it adds.
+
+    Attributes:
+        least, most: differ if a later gateway's channel binds the route's messages again.
+    """
+
+    share: float
+    least: float
+    most: float
+
+
+ByRoute = Callable[[FlowHop], Iterable[tuple[Branch, Portion]]]
+"""Returns what one message adds on each route of a hop, in the long run."""
+
+
+def leeway(
+    paths: Paths, branch: Branch, by_route: ByRoute, known: dict[Put, Extent] | None = None
+) -> Extent:
+    """Return how far the handles of later channels can take a route from its long-run reach."""
+    known = {} if known is None else known
+    if branch.to is None or branch.to not in paths.flow_hops:
+        return Extent(0.0, 0.0)
+    if branch.to in known:
+        return known[branch.to]
+    known[branch.to] = Extent(0.0, 0.0)  # This ends a loop.
+    later = paths.flow_hops[branch.to]
+    if not keeps_its_choice(later.hop, is_by_channel=True):
+        onward = [(each.share, leeway(paths, each, by_route, known)) for each in later.hop.branches]
+        least = sum(share * extent.least for share, extent in onward)
+        known[branch.to] = Extent(least, sum(share * extent.most for share, extent in onward))
+    elif reaches := reaches_of(paths, later, by_route, known):
+        usual = long_run_reach(by_route(later))
+        least = min(reach.least for reach in reaches)
+        known[branch.to] = Extent(least - usual, max(reach.most for reach in reaches) - usual)
+    return known[branch.to]
+
+
+def reaches_of(
+    paths: Paths, flow_hop: FlowHop, by_route: ByRoute, known: dict[Put, Extent] | None = None
+) -> list[Reach]:
+    """Return the reach of each route of a hop whose messages count."""
+    reaches = []
+    for branch, (reached, total) in by_route(flow_hop):
+        if branch.share * total > 0:
+            least, most = leeway(paths, branch, by_route, known)
+            reaches.append(Reach(branch.share, reached / total + least, reached / total + most))
+    return reaches
+
+
+def long_run_reach(routes: Iterable[tuple[Branch, Portion]]) -> float:
+    """Return how much one message of a hop adds on average."""
+    reached = total = 0.0
+    for branch, portion in routes:
+        reached += branch.share * portion.reached
+        total += branch.share * portion.total
+    return reached / total if total else 0.0
+
+
+def has_a_stake(reaches: Collection[Reach]) -> bool:
+    """Return whether it can matter which of some routes a message takes."""
+    _, least, most = zip(*reaches, strict=True)
+    return bool(max(max(ends) - min(ends) for ends in (least, most)) > NEGLIGIBLE)
 
 
 def visits_of(flow: Flow, put: Put) -> Iterator[Visit]:
@@ -53,10 +123,9 @@ def visits_of(flow: Flow, put: Put) -> Iterator[Visit]:
         yield Visit(flow_hop, times, is_by_channel, is_bound)
 
 
-def binding_swing(  # noqa: PLR0913
+def binding_swing(
     hop: Hop,
-    reaches: Collection[float],
-    expected: float,
+    reaches: Collection[Reach],
     messages: float,
     own: HandlesInHour | None,
     *,
@@ -65,28 +134,35 @@ def binding_swing(  # noqa: PLR0913
 ) -> Swing:
     """Return the swing of the messages that a hop binds.
 
+    A later channel's swing is for the messages that are expected there. So the messages that this
+    hop moves count with the extreme that the later one allows, and the swings add up.
+
     Args:
-        reaches: for each route, how much a message on it adds. On average, that is `expected`.
         own: the application's handles; None if it is a channel that binds, with one handle.
         is_competing: puts with other routes interrupt the hop's rotation.
         is_rounded: small handles may be rounded whole, as they are for a share.
     """
-    lowest, highest = min(reaches), max(reaches)
-    span = highest - lowest
+    lows = [reach.least for reach in reaches]
+    highs = [reach.most for reach in reaches]
+    lowest, highest = min(lows), max(highs)
+    expected_low = sum(reach.share * reach.least for reach in reaches)
+    expected_high = sum(reach.share * reach.most for reach in reaches)
     movable, rounding = 1.0, 0.0
     if own:
         movable = own.handles.movable(hop, is_competing=is_competing)[own.hour]
         rounding = own.handles.rounding(hop)[own.hour] if is_rounded else 0.0
-    moved = span * max(movable - rounding, 0.0)
-    down = messages * min(moved, expected - lowest)
-    up = messages * min(moved, highest - expected)
+    moved = max(movable - rounding, 0.0)
+    down = messages * min(moved * (max(lows) - lowest), expected_low - lowest)
+    up = messages * min(moved * (highest - min(highs)), highest - expected_high)
     extent = Extent(-down, up)
 
     def parts() -> Sequence[Extent]:
-        if rounding or any(lowest + NEGLIGIBLE < each < highest - NEGLIGIBLE for each in reaches):
+        has_middle = any(lowest + NEGLIGIBLE < each < highest - NEGLIGIBLE for each in lows)
+        if rounding or has_middle or lows != highs:
             return [extent]
+        span = highest - lowest
         sizes = own.handles.sizes(hop, own.hour, among=messages) if own else [messages]
-        start = messages * (lowest - expected)
+        start = messages * (lowest - expected_low)
         possible = [Extent(start, start + (messages - sum(sizes)) * span)]
         for size in sizes:
             possible = sum_of(possible, [Extent(0.0, 0.0), Extent(size * span, size * span)])
@@ -105,15 +181,20 @@ def certain_overload(fact: LoadFact, streams: Iterable[Stream]) -> tuple[list[st
     """
     confined: list[tuple[frozenset[str], float]] = []
     least: dict[frozenset[str], float] = {}
-    for paths, put, messages, own in streams:
+    for paths, put, messages, own, kept in streams:
         load = load_of(paths, put, put.qmgr, fact)
-        if sum(load.values()) < 1 - NEGLIGIBLE or len(load) < 2:  # noqa: PLR2004
+        older = [each for hop in kept for _, each in load_by_route(paths, hop, put.qmgr, fact)]
+        names = frozenset(load).union(*older)
+        can_escape = any(sum(each.values()) < 1 - NEGLIGIBLE for each in (load, *older))
+        if can_escape or len(names) < 2:  # noqa: PLR2004
             continue
-        names = frozenset(load)
         confined.append((names, messages))
+        kept_at = {flow_hop.hop.place for flow_hop in kept}
         for visit in visits_of(paths.flow(put), put):
-            routes = load_by_route(paths, visit.flow_hop, put.qmgr, fact) if visit.is_bound else []
-            if not routes or any(max(each.values(), default=0) < 1 for _, each in routes):
+            is_bound = visit.is_bound or visit.flow_hop.hop.place in kept_at
+            routes = load_by_route(paths, visit.flow_hop, put.qmgr, fact) if is_bound else []
+            loads = [*(each for _, each in routes), *older]
+            if not routes or any(max(each.values(), default=0) < 1 for each in loads):
                 continue
             passing = messages * visit.times
             sizes: Sequence[float] = [passing] if visit.is_by_channel else []

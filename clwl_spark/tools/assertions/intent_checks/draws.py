@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from math import ceil, floor, sqrt
 from operator import attrgetter
 from typing import Final, NamedTuple, Protocol
@@ -29,13 +29,17 @@ from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
 from clwl_spark.rows import group_by
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.intent_checks.bindings import (
     HandlesInHour,
+    Reach,
     Stream,
     Visit,
     binding_swing,
+    has_a_stake,
+    leeway,
+    long_run_reach,
+    reaches_of,
     visits_of,
 )
 from clwl_spark.tools.assertions.intent_checks.flows import Portion
@@ -45,6 +49,7 @@ from clwl_spark.tools.assertions.intent_checks.judgement import (
     Figure,
     Swing,
 )
+from clwl_spark.tools.assertions.intent_checks.kept_routes import KeptChoice, KeptRoutes
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts, RouteKey, total_of
 from clwl_spark.tools.shared.loads.handles import FEW_MESSAGES, Handles, channel_reason
 from clwl_spark.tools.shared.loads.scenarios import ORDER_REASON, Loads, loads_during
@@ -88,11 +93,19 @@ class Readings(NamedTuple):
 
 
 class _Route(NamedTuple):
-    """A route, its share of the choices, and how much a message on it adds."""
+    """A route, its share of the choices, and how much a message on it adds.
+
+    Attributes:
+        leeway: how far later channels that bind can take that; 0 if the choice binds nothing.
+    """
 
     key: RouteKey
     share: float
     reach: float
+    leeway: Extent
+
+    def as_reach(self) -> Reach:
+        return Reach(self.share, self.reach + self.leeway.least, self.reach + self.leeway.most)
 
 
 class _Choice(NamedTuple):
@@ -191,6 +204,7 @@ class Draws:
         # Snapshots that differ only in channel status share most of their plans.
         self._snapshot_paths = SnapshotPaths(context.lake, rule_set)
         self.paths_of: Callable[[str], Paths] = cache(self._open_paths)
+        self.kept = KeptRoutes(context, rule_set, counts, self.paths_of)
         self._visits = cache(self._find_visits)
         self._choices = cache(self._find_choices)
         self._handles = cache(self._open_handles)
@@ -214,7 +228,11 @@ class Draws:
         is_share = total is not None
         pools = self._pools(groups, meter)
         expected = drawn - sum(pool.deviation for pool in pools)
-        swings = [] if is_period else [*self._earlier_bindings(groups, meter, is_share=is_share)]
+        swings = [
+            swing
+            for cell in _cells(groups).values()
+            if (swing := self._older_choices(cell, meter, is_share=is_share))
+        ]
         by_chance = []
         for pool in pools:
             if reason := self._catching_up(pool):
@@ -244,7 +262,8 @@ class Draws:
         for (hour, snapshot_id, put), cell in _cells(groups).items():
             if put.object_type == ObjectType.QUEUE:
                 own = self._handles_in(snapshot_id, hour)
-                yield Stream(self.paths_of(snapshot_id), put, total_of(cell), own)
+                kept = [each.then for each in self.kept.of(hour, snapshot_id, put)]
+                yield Stream(self.paths_of(snapshot_id), put, total_of(cell), own, kept)
 
     def _pools(self, groups: Iterable[Group], meter: Meter) -> list[_Pool]:
         pools: dict[Hashable, _Pool] = {}
@@ -263,24 +282,28 @@ class Draws:
     def _find_choices(self, snapshot_id: str, put: Put, meter: Meter) -> list[_Choice]:
         """Return the choices in a put's flow that matter to a meter."""
         choices = []
+        paths = self.paths_of(snapshot_id)
+        by_route = partial(meter.by_route, snapshot_id, put)
         for visit in self._visits(snapshot_id, put):
             hop = visit.flow_hop.hop
             if len(hop.branches) <= 1 or hop.plan["choices"] != 1:
                 continue
             reached: dict[RouteKey, float] = defaultdict(float)
             counted: dict[RouteKey, float] = defaultdict(float)
-            for branch, portion in meter.by_route(snapshot_id, put, visit.flow_hop):
+            leeways: dict[RouteKey, Extent] = defaultdict(lambda: Extent(0.0, 0.0))
+            for branch, portion in by_route(visit.flow_hop):
                 # The messages of a route that counts for nothing are not among the groups.
-                if (route := branch.route) and branch.share * portion.total > 0:
-                    channel = None if route[c.IS_LOCAL] else route[c.CHANNEL]
-                    key = (hop.place.qmgr, route[c.DEST_QMGR], channel)
+                if (key := _key_of(hop, branch)) and branch.share * portion.total > 0:
+                    if visit.is_bound:
+                        leeways[key] = leeway(paths, branch, by_route)
                     reached[key] += branch.share * portion.reached
                     counted[key] += branch.share * portion.total
             whole = sum(counted.values())
             routes = [
-                _Route(key, part / whole, reached[key] / part) for key, part in counted.items()
+                _Route(key, part / whole, reached[key] / part, leeways[key])
+                for key, part in counted.items()
             ]
-            if routes and np.ptp([route.reach for route in routes]) > NEGLIGIBLE:
+            if routes and has_a_stake([route.as_reach() for route in routes]):
                 choices.append(_Choice(visit, tuple(routes)))
         return choices
 
@@ -304,57 +327,93 @@ class Draws:
             own = self._handles_in(pool.snapshot_id, None if is_period else min(pool.times)[0])
         return binding_swing(
             pool.hop,
-            pool.reaches.tolist(),
-            pool.expected,
+            [route.as_reach() for route in pool.choice.routes],
             pool.passing * pool.open_part,
             own,
             is_competing=bool(own) and self._is_competing(pool),
             is_rounded=is_share,
         )
 
-    def _earlier_bindings(
-        self, groups: Iterable[Group], meter: Meter, *, is_share: bool
-    ) -> Iterator[Swing]:
-        """Yield the swings of handles that can still be on a host which new opens no longer get."""
-        for (hour, snapshot_id, put), cell in _cells(groups).items():
-            earlier_ids = [
-                each for each in self.snapshots[put] if self._order[each] < self._order[snapshot_id]
-            ]
-            if put not in self._bound_puts and not earlier_ids:
-                continue
-            now = meter.of_put(snapshot_id, put)
-            if NEGLIGIBLE < now < 1 - NEGLIGIBLE:
-                continue  # Its choice has a swing from none to all.
-            messages = total_of(cell)
-            unrecorded = [(group, group.messages - group.recorded_on(put.qmgr)) for group in cell]
-            astray = sum(
-                count * abs(meter.of_group(group) - now)
-                for group, count in unrecorded
-                if group.path.is_bound and (group.host or is_share)
-            )
-            possible, reason = astray, "a handle or group stays with the host that it is bound to"
-            for earlier in earlier_ids:
-                for choice in self._choices(earlier, put, meter):
-                    kept, why = self._kept(choice.visit, earlier, hour)
-                    kept *= sum(count for _, count in unrecorded)
-                    if kept > possible:
-                        possible, reason = kept, why
-            if possible <= NEGLIGIBLE:
-                continue
-            # A few messages of a handle from the hour before are rounded away, like a small handle.
-            farthest = 0.0 if is_share and possible <= FEW_MESSAGES < messages else possible
-            sign = 1 if now <= NEGLIGIBLE else -1
-            yield Swing(Extent(*sorted((-sign * astray, sign * (farthest - astray)))), reason)
+    def _older_choices(
+        self, cell: Sequence[Group], meter: Meter, *, is_share: bool
+    ) -> Swing | None:
+        """Return the swing of the handles that can be on a route which new opens no longer get.
 
-    def _kept(self, visit: Visit, snapshot_id: str, hour: datetime) -> tuple[float, str]:
-        """Return the fraction of an hour's messages that can follow an older choice, and why."""
-        hop = visit.flow_hop.hop
-        if not self._binds(visit, snapshot_id, hour):
-            return 0.0, ""
-        own = None if visit.is_by_channel else self._handles_in(snapshot_id, hour)
-        if own is None:
-            return 1.0, channel_reason(hop.place.qmgr)
-        return own.handles.carried(hop)[own.hour], own.handles.reason(hop)
+        `cell` has the messages of one put, hour and snapshot.
+        """
+        hour, snapshot_id, put = cell[0].hour, cell[0].snapshot_id, cell[0].put
+        kept_choices = self.kept.of(hour, snapshot_id, put)
+        if not kept_choices:
+            return None
+        paths = self.paths_of(snapshot_id)
+        by_route = partial(meter.by_route, snapshot_id, put)
+        pooled = {
+            choice.visit.flow_hop.hop.place
+            for choice in self._choices(snapshot_id, put, meter)
+            if self._binds(choice.visit, snapshot_id, hour)
+        }
+        messages = total_of(cell)
+        down = up = moved = 0.0
+        astray: dict[Put, float] = {}
+        reason = ""
+        parts: list[Extent] = []
+        for kept in kept_choices:
+            hop = kept.now.hop
+            usual = long_run_reach(by_route(kept.now))
+            reaches = reaches_of(paths, kept.then, by_route)
+            # The swings of the routes that new opens get are there already.
+            current = reaches_of(paths, kept.now, by_route)
+            if not (reaches and current and has_a_stake([*reaches, *current])):
+                continue
+            least = min(reach.least for reach in current)
+            most = max(reach.most for reach in current)
+            if hop.place not in pooled:
+                least = sum(reach.share * reach.least for reach in current)
+                most = sum(reach.share * reach.most for reach in current)
+                astray[hop.place] = _astray(cell, hop, meter, usual)
+            count = self._messages_of(kept, cell, kept_choices)
+            down += count * max(least - min(reach.least for reach in reaches), 0.0)
+            up += count * max(max(reach.most for reach in reaches) - most, 0.0)
+            moved += count
+            own = None if kept.is_by_channel else self._handles_in(snapshot_id, hour)
+            reason = reason or (own.handles.reason(hop) if own else channel_reason(hop.place.qmgr))
+            if kept.is_only_handle and len(kept_choices) == 1 and not pooled:
+                parts = [
+                    Extent(count * (each.least - usual), count * (each.most - usual))
+                    for each in reaches
+                ]
+        if not reason:
+            return None
+
+        drawn = sum(astray.values())
+        # A few messages of a handle from the hour before are rounded away, like a small handle.
+        if is_share and max(moved, abs(drawn)) <= FEW_MESSAGES < messages:
+            parts = [Extent(0.0, 0.0)]
+        room = messages * max(1 - meter.of_put(snapshot_id, put), 0.0)
+        # The draw is a reading too, and can have other handles whose open had only a lost route.
+        parts = parts or [Extent(min(-min(down, messages), drawn), max(min(up, room), drawn))]
+        return Swing.among([Extent(low - drawn, high - drawn) for low, high in parts], reason)
+
+    def _messages_of(
+        self, kept: KeptChoice, cell: Sequence[Group], kept_choices: Iterable[KeptChoice]
+    ) -> float:
+        """Return the most messages of a cell that can follow a kept choice."""
+        messages = kept.messages_among(cell)
+        hour, snapshot_id, put = cell[0].hour, cell[0].snapshot_id, cell[0].put
+        place = kept.now.hop.place
+        visits = self._visits(snapshot_id, put)
+        places = [visit.flow_hop.hop.place for visit in visits]
+        if not kept.is_by_channel or place not in places:
+            return messages
+        # A gateway gets only its share, unless a handle before it can send it everything.
+        position = places.index(place)
+        kept_at = {each.now.hop.place for each in kept_choices}
+        is_fed_by_handle = any(
+            visit.flow_hop.hop.place in kept_at or self._binds(visit, snapshot_id, hour)
+            for visit in visits[:position]
+            if visit is visits[0] or place in visit.flow_hop.next_hops
+        )
+        return messages if is_fed_by_handle else ceil(messages * visits[position].times)
 
     def _has_pattern(self, pool: _Pool) -> bool:
         """Return whether some route of a pool misses its share by more than rounding and chance."""
@@ -411,7 +470,7 @@ class Draws:
         loads = self._loads_under(pool.snapshot_id)
         sampled = loads.competing_shares(pool.hop.place) if loads else {}
         shares = [
-            sampled.get((key[1], key[2] or ""), share) for key, share, _ in pool.choice.routes
+            sampled.get((key[1], key[2] or ""), share) for key, share, *_ in pool.choice.routes
         ]
         reset = pool.drawn.sum() * float((np.array(shares) - pool.shares) @ pool.reaches)
         if is_share:
@@ -437,7 +496,7 @@ class Draws:
         return np.array(
             [
                 sum(turns[*time, key] for time in pool.times) if key[2] else pool.counts[key]
-                for key, _, _ in pool.choice.routes
+                for key, *_ in pool.choice.routes
             ],
             np.float64,
         )
@@ -469,11 +528,6 @@ class Draws:
         for group in self._counts.groups:
             snapshots[group.put].add(group.snapshot_id)
         return snapshots
-
-    @cached_property
-    def _order(self) -> dict[str, int]:
-        heads = snapshot_catalog(self._context.lake).valid
-        return defaultdict(int, {head.snapshot_id: index for index, head in enumerate(heads)})
 
     @cached_property
     def traffic(self) -> HourlyPuts | None:
@@ -519,6 +573,26 @@ class Draws:
 
 def _cells(groups: Iterable[Group]) -> dict[tuple[datetime, str, Put], list[Group]]:
     return group_by(groups, attrgetter("hour", "snapshot_id", "put"))
+
+
+def _key_of(hop: Hop, branch: Branch) -> RouteKey | None:
+    route = branch.route
+    if not route:
+        return None
+    return hop.place.qmgr, route[c.DEST_QMGR], None if route[c.IS_LOCAL] else route[c.CHANNEL]
+
+
+def _astray(cell: Iterable[Group], hop: Hop, meter: Meter, usual: float) -> float:
+    """Return what the draw added by binding messages to routes that a hop no longer has."""
+    qmgr = hop.place.qmgr
+    current = {_key_of(hop, branch) for branch in hop.branches}
+    return sum(
+        (group.messages - group.recorded_on(qmgr)) * (meter.of_group(group) - usual)
+        for group in cell
+        if group.path.is_bound
+        and current.isdisjoint(group.path.routes)
+        and any(sender == qmgr for sender, _, _ in group.path.routes)
+    )
 
 
 def _is_within(deviation: float, rounding: float, variance: float) -> bool:

@@ -167,7 +167,14 @@ class _ShareMeter:
     def by_route(
         self, snapshot_id: str, put: Put, flow_hop: FlowHop
     ) -> list[tuple[Branch, Portion]]:
-        ignored = self.flows.takeovers(snapshot_id, put, self.target)
+        # An older handle can have a route to a standby that the put's flow no longer reaches.
+        hosts = (branch.route[c.DEST_QMGR] for branch in flow_hop.hop.branches if branch.route)
+        instances = (Target(self.target.queue, host, is_final=True) for host in hosts)
+        ignored = self.flows.takeovers(snapshot_id, put, self.target).union(
+            instance.host or ""
+            for instance in instances
+            if self.flows.is_takeover(snapshot_id, put, instance, self.target)
+        )
         return portions_by_route(self.flows.paths_of(snapshot_id), flow_hop, self.target, ignored)
 
 
@@ -301,12 +308,17 @@ class HourlyCheck:
         return loads, hosts
 
     def _groups_by_load(self, groups: Sequence[Group], fact: LoadFact) -> dict[str, list[Group]]:
-        """Return for each name of a limit the groups whose puts can add to it in the period."""
+        """Return for each name of a limit the groups of an hour whose puts can add to it."""
         of_name: dict[str, list[Group]] = defaultdict(list)
         for put, of_put in group_by(groups, attrgetter("put")).items():
             names = {name for group in of_put for name in _names_loaded_by(group, fact)}
-            for snapshot_id in self._draws.snapshots[put]:
+            for hour, snapshot_id in {(group.hour, group.snapshot_id) for group in of_put}:
                 names.update(self._flows.load(snapshot_id, put, fact))
+                paths = self._flows.paths_of(snapshot_id)
+                for kept in self._draws.kept.of(hour, snapshot_id, put):
+                    names.update(
+                        *(load for _, load in load_by_route(paths, kept.then, put.qmgr, fact))
+                    )
             for name in names:
                 of_name[name] += of_put
         return of_name

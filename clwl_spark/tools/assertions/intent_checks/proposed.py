@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain, repeat
 from math import ceil
 from typing import NamedTuple, cast
@@ -32,7 +32,6 @@ from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import SnapshotAnswers, outage_case
 from clwl_spark.tools.assertions.evaluate import (
-    SHARE_TOLERANCE,
     CaseOutcome,
     Measurement,
     Requirement,
@@ -47,9 +46,12 @@ from clwl_spark.tools.assertions.evaluate import (
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.assertions.intent_checks.bindings import (
     HandlesInHour,
+    Reach,
     Stream,
     binding_swing,
     certain_overload,
+    has_a_stake,
+    leeway,
     visits_of,
 )
 from clwl_spark.tools.assertions.intent_checks.flows import (
@@ -462,6 +464,7 @@ def _shifts(
     paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
 ) -> Iterator[_Shift]:
     stakes: list[tuple[Put, Stake]] = []
+    by_route = partial(portions_by_route, paths, target=target)
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.
         own_handles = handles if handles and put in handles.puts else None
@@ -471,10 +474,12 @@ def _shifts(
             takes_turns = bool(loads and own_handles and loads.takes_turns(hop.place))
             if not (takes_turns or (is_bound and (is_by_channel or own_handles))):
                 continue
-            portions = portions_by_route(paths, flow_hop, target)
-            routes = [(branch, portion.reached) for branch, portion in portions]
-            parts = [part for _, part in routes]
-            if max(parts) - min(parts) <= SHARE_TOLERANCE:
+            routes = [(branch, portion.reached) for branch, portion in by_route(flow_hop)]
+            reaches = []
+            for branch, part in routes:
+                least, most = leeway(paths, branch, by_route) if is_bound else (0.0, 0.0)
+                reaches.append(Reach(_share_of(branch, sampled), part + least, part + most))
+            if not has_a_stake(reaches):
                 continue
             by_weights = sum(branch.share * part for branch, part in routes)
             expected = sum(_share_of(branch, sampled) * part for branch, part in routes)
@@ -487,8 +492,7 @@ def _shifts(
                 continue
             swing = binding_swing(
                 hop,
-                parts,
-                expected,
+                reaches,
                 passing,
                 HandlesInHour(own_handles) if own_handles and not is_by_channel else None,
                 is_competing=bool(loads and loads.is_competing(hop.place)),

@@ -143,13 +143,6 @@ class Handles:
         messages = FEW_MESSAGES + size * unfinished * (1 - unfinished / length)
         return np.where(size <= FEW_MESSAGES, messages / opens.messages.clip(min=1), 0)
 
-    def carried(self, hop: Hop) -> ByHour:
-        """Return the fraction of a put's messages whose handle can be from an earlier hour."""
-        opens = self._opens_of(hop)
-        if opens is None:
-            return self.movable(hop)
-        return np.maximum(opens.carried, opens.unstated) / opens.messages.clip(min=1)  # type: ignore[no-any-return]
-
     def sizes(self, hop: Hop, hour: int, *, among: float) -> list[float]:
         """Return the messages of an hour's largest handles, if those are known.
 

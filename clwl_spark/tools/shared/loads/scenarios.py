@@ -110,7 +110,7 @@ class _OwnPuts(NamedTuple):
 
 _Node = Put | _OwnPuts | Loaded
 _Reach = dict[Loaded, float]
-"""The most that one message can add to each load."""
+"""The most that one message can add to each load, or the least."""
 
 
 class Estimate(StrEnum):
@@ -237,7 +237,7 @@ class Loads:
         if round(ceiling.max()) <= limit:
             return None
         by_order = self._turns.rise(stakes)
-        by_bindings, reasons = self._bindings.shift(nodes, is_up=True)
+        by_bindings, reasons = self._bindings.shift(nodes)
         most = expected + by_order + by_bindings
         hour = most.argmax()
         if round(most[hour]) <= max(limit, round(expected.max())):
@@ -253,7 +253,7 @@ class Loads:
         stakes = self._turns.stakes_in(nodes, limit)
         losses = {put: Stake(-stake.parts, stake.shares) for put, stake in stakes.items()}
         by_order = self._turns.rise(losses)
-        by_bindings, reasons = self._bindings.shift(nodes, is_up=False)
+        by_bindings, reasons = self._bindings.downward.shift(nodes)
         least = self._flows.circuit.messages[nodes].sum(axis=0) - by_order - by_bindings
         hour = least.argmax()
         reason = ORDER_REASON if by_order[hour] > by_bindings[hour] else reasons[hour]
@@ -358,13 +358,14 @@ class _Swing(NamedTuple):
 
     Attributes:
         targets: the nodes whose load depends on its route.
-        rise: by target and hour, how much more of a message the best route brings than is expected.
+        room: by target and hour, how much more of a message the best route brings than is expected,
+            or how much less the worst one.
         span: by target, how much more the best route brings than the worst.
         passed: the places on the way, including its own.
     """
 
     targets: NDArray[np.int64]
-    rise: NDArray[np.float64]
+    room: NDArray[np.float64]
     span: NDArray[np.float64]
     passed: frozenset[Put]
 
@@ -593,16 +594,24 @@ class _Flows:
 
 
 class _Bindings:
-    """The most that bound messages can add to the loads of some flows.
+    """The most that bound messages can add to the loads of some flows, or take away if not `is_up`.
 
     Each binding adds what it can by itself, so the result holds whatever the others do. A failure
     changes few places, and the others keep what was worked out for the `usual` flows.
     """
 
-    def __init__(self, flows: _Flows, usual: "_Bindings | None" = None) -> None:
+    def __init__(
+        self, flows: _Flows, usual: "_Bindings | None" = None, *, is_up: bool = True
+    ) -> None:
         self._flows = flows
         self._usual = usual
+        self._is_up = is_up
         self._fractions: dict[Put, ByHour] = {}
+
+    @cached_property
+    def downward(self) -> "_Bindings":
+        """The same for what they can take away, where later bindings choose the other extreme."""
+        return _Bindings(self._flows, self._usual and self._usual.downward, is_up=False)
 
     def ceiling(self, nodes: Sequence[int]) -> ByHour:
         """Return what some nodes gain if every bound message takes the route to them."""
@@ -613,16 +622,15 @@ class _Bindings:
         rows = np.flatnonzero(np.isin(targets, nodes))
         return (messages[sources[rows]] * rise[rows]).sum(axis=0)
 
-    def shift(self, nodes: Sequence[int], *, is_up: bool) -> tuple[ByHour, list[str]]:
+    def shift(self, nodes: Sequence[int]) -> tuple[ByHour, list[str]]:
         """Return the most that bindings add to some nodes or take away, and by hour the cause."""
         flows = self._flows
         hours = flows.circuit.messages.shape[1]
         if not self.swings:
             return np.zeros(hours), [""] * hours
-        sources, targets, rise, span = self._rows
+        sources, targets, room, span = self._rows
         rows = np.flatnonzero(np.isin(targets, nodes))
-        room = rise[rows] if is_up else span[rows, None] - rise[rows]
-        gains = flows.circuit.messages[sources[rows]] * room
+        gains = flows.circuit.messages[sources[rows]] * room[rows]
         if not gains.any():
             return np.zeros(hours), [""] * hours
         puts = [cast("Put", flows.nodes.keys[source]) for source in sources[rows].tolist()]
@@ -665,9 +673,9 @@ class _Bindings:
     def _rows(self) -> tuple[Nodes, Nodes, NDArray[np.float64], NDArray[np.float64]]:
         """The node of each swing's place, once for each target, and the swings' arrays joined."""
         places = [self._flows.nodes.numbers[put] for put in self.swings]
-        targets, rise, span, _ = zip(*self.swings.values(), strict=True)
+        targets, room, span, _ = zip(*self.swings.values(), strict=True)
         sources = np.repeat(places, [len(of_place) for of_place in targets])
-        return sources, np.concatenate(targets), np.concatenate(rise), np.concatenate(span)
+        return sources, np.concatenate(targets), np.concatenate(room), np.concatenate(span)
 
     def _swing_of(self, put: Put) -> _Swing:
         flows = self._flows
@@ -681,8 +689,9 @@ class _Bindings:
         parts = np.array([[routes[key][load] for key in place.shares] for load in loads])
         parts = parts.reshape(len(loads), len(place.shares))
         targets = np.array([flows.nodes.number(load) for load in loads], np.int64)
-        rise = parts.max(axis=1, keepdims=True) - parts @ flows.route_shares(put)
-        return _Swing(targets, rise, np.ptp(parts, axis=1), frozenset(passed))
+        gains = parts if self._is_up else -parts
+        room = gains.max(axis=1, keepdims=True) - gains @ flows.route_shares(put)
+        return _Swing(targets, room, np.ptp(parts, axis=1), frozenset(passed))
 
     def _reach_by_route(
         self, put: Put, passed: dict[Put, _Reach]
@@ -701,10 +710,13 @@ class _Bindings:
             return passed.get(put, {})
         place = self._flows.places[put]
         reach: _Reach = defaultdict(float)
-        for key, of_route in self._reach_by_route(put, passed).items():
+        routes = self._reach_by_route(put, passed)
+        extreme = max if self._is_up else min
+        for key, of_route in routes.items():
             for load, part in of_route.items():
                 if place.is_bound:
-                    reach[load] = max(reach[load], part)
+                    others = (routes.get(other, {}).get(load, 0.0) for other in place.shares)
+                    reach[load] = extreme([part, *others])
                 else:
                     reach[load] += part * (place.shares[key] if key else 1)
         passed[put] = reach

@@ -31,8 +31,12 @@ HANDLES = {
     "SEEN": [1, 2],
     "STAYS": [1],
     "GATE": None,
+    "TWICE": [1],
+    "FLOOR": [1],
 }
 """The handles that take each estate's 60 puts an hour in turn. Only FREE does not bind on open."""
+GATEWAYS = {"GATE": ["GW"], "TWICE": ["GW", "B"], "FLOOR": ["GW", "A"]}
+"""The gateways by which APP reaches Q. One that is a host too keeps what it gets."""
 OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL", "HOME", "WAIT")
 WEIGHTS = {
     "RANK": (95, 5),
@@ -69,6 +73,10 @@ IN_BOTH = {
     **expecting("harm", share("GATE"), saying="GATE.GW binds"),
     **expecting("unknown", limit("GATE", 40), saying="GATE.GW binds"),
     **expecting("unknown", ["load(channel GATE.GATE.A) <= 40 per hour"], saying="GATE.GW binds"),
+    # The handle chooses a gateway, whose channel binds again. All 60 can reach A, or none.
+    **expecting("unknown", limit("TWICE", 59), share("TWICE", "<= 99%"), limit("FLOOR", 0)),
+    **expecting("unknown", share("FLOOR", ">= 1%")),
+    **expecting("ok", limit("TWICE", 60)),
     **expecting("unknown", limit("ODD", 30), saying="rotation"),
     **expecting("harm", any_host("ODD", 30)),
     **expecting("unknown", share("TURN", ">= 40%"), limit("TURN", 6), saying="rotation"),
@@ -102,10 +110,15 @@ def estates():
             queues.append((f"{name}.{host}", f"{name}.Q", name, {"defbind": defbind}))
             if name in ("TURN", "RESUME", "SLOW", "ENABLE") or (name, host) == ("RIVAL", "A"):
                 queues.append((f"{name}.{host}", f"{name}.R", name, {}))
-        channels.append((f"{name}.APP", "FRONT" if name == "GATE" else name, {}))
-    queues = [(*row[:3], row[3] | {"clwluseq": "ANY"}) for row in queues]
-    channels += [("GATE.GW", "FRONT", {}), ("GATE.GW", "GATE", {})]
-    queues.append(("GATE.GW", "GATE.ANY", "FRONT", {"qtype": "QREMOTE"}))
+        channels.append((f"{name}.APP", f"{name}F" if name in GATEWAYS else name, {}))
+    queues = [
+        (*row[:3], row[3] | {"clwluseq": "ANY" if row[2] == "HOME" else "LOCAL"}) for row in queues
+    ]
+    for name, gateways in GATEWAYS.items():
+        alias = {"qtype": "QREMOTE", "defbind": "OPEN" if gateways[1:] else "NOTFIXED"}
+        channels.append((f"{name}.GW", name, {}))
+        channels += [(f"{name}.{gateway}", f"{name}F", {}) for gateway in gateways]
+        queues += [(f"{name}.{gateway}", f"{name}.ANY", f"{name}F", alias) for gateway in gateways]
     sender = {"qmgr": "WAIT.APP", "chltype": "CLUSSDR"}
     status = [sender | {"channel": f"WAIT.WAIT.{to}", "remote_qmgr": f"WAIT.{to}"} for to in "AB"]
     tables = tables_of(channels, queues, status)
@@ -145,7 +158,7 @@ def puts():
                     "object_name": f"{name}.{queue}",
                     "open_id": handle,
                 }
-                row["object_qmgr"] = "GATE.ANY" if name == "GATE" else ""
+                row["object_qmgr"] = f"{name}.ANY" if name in GATEWAYS else ""
                 row["recorded_route"] = (
                     f"SEEN.APP>SEEN.{'AB'[handle - 1]}" if name == "SEEN" else None
                 )

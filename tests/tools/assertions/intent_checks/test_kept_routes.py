@@ -1,0 +1,131 @@
+"""A handle from an earlier day counts on every host that its open could have chosen.
+
+In each estate, APP puts to Q, which A and B share and which binds on open. Overnight, new opens
+lose a host. Each estate exists twice, once for each host, so that the draw is lucky in one.
+"""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pandas as pd
+import pytest
+from tools.shared.loads.estates import tables_of
+
+import clwl_spark as cw
+from clwl_spark.tools.assertions.intent_checks import kept_routes
+
+pytestmark = pytest.mark.full
+
+FIRST_DAY = datetime(2026, 12, 7, tzinfo=UTC)
+KINDS = {
+    "SUSP": "the host is suspended",
+    "RANK": "it is outranked",
+    "DOWN": "its channel is down",
+    "GONE": "its queue leaves the cluster",
+    "GATE": "it is suspended, and the handle is that of a gateway's channel",
+    "SEEN": "it is suspended, and MQ has recorded that the handle is on the other host",
+    "NEW": "it is suspended, and the handle is opened afterwards",
+    "OWN": "it is suspended, and the puts have no open_id",
+}
+ESTATES = [(f"{kind}{lost}", kind, lost, other) for kind in KINDS for lost, other in ("AB", "BA")]
+
+
+def verdicts(name, kind, lost, other):
+    is_open = kind in ("SUSP", "RANK", "DOWN", "GONE", "GATE")
+    facts = {
+        f"load({name}.Q on {name}.{lost}) <= 40 per hour": "unknown" if is_open else "ok",
+        f"load({name}.Q on {name}.{other}) <= 40 per hour": "unknown" if is_open else "harm",
+        f"load({name}.Q on *) <= 40 per hour": "harm",
+        f"load({name}.Q on *) <= 60 per hour": "ok",
+    }
+    if kind not in ("DOWN", "GONE"):
+        facts[f"share({name}.Q to {name}.{lost}) <= 10%"] = "unknown" if is_open else "ok"
+        facts[f"share({name}.Q to {name}.{other}) >= 90%"] = "unknown" if is_open else "ok"
+        facts[f"share({name}.Q to {name}.{other}) between 45% and 55%"] = "harm"
+    return facts
+
+
+EXPECTED = {fact: verdict for each in ESTATES for fact, verdict in verdicts(*each).items()}
+
+
+def site(day):
+    channels, queues, status = [], [], []
+    for name, kind, lost, _ in ESTATES:
+        for host in "AB":
+            loss = kind if day and host == lost else ""
+            state = {"suspended": loss not in ("", "RANK", "DOWN", "GONE")}
+            channels.append((f"{name}.{host}", name, state | {"clwlrank": int(loss != "RANK")}))
+            cluster = "" if loss == "GONE" else name
+            queues.append((f"{name}.{host}", f"{name}.Q", cluster, {"defbind": "OPEN"}))
+            if kind == "DOWN":
+                row = {"qmgr": f"{name}.APP", "channel": f"{name}.{name}.{host}"}
+                row |= {"chltype": "CLUSSDR", "remote_qmgr": f"{name}.{host}"}
+                status.append(row | {"status": "RETRYING" if loss else "RUNNING"})
+        plain = {"suspended": False, "clwlrank": 1}
+        channels.append((f"{name}.APP", f"{name}F" if kind == "GATE" else name, plain))
+        if kind == "GATE":
+            channels += [(f"{name}.GW", cluster, plain) for cluster in (f"{name}F", name)]
+            queues.append((f"{name}.GW", f"{name}.ANY", f"{name}F", {"qtype": "QREMOTE"}))
+    return tables_of(channels, queues, status)
+
+
+def puts(day):
+    """Put 60 messages in the last hour of the first day, or in the first hour of the second."""
+    rows = [
+        {
+            "qmgr": f"{name}.APP",
+            "object_name": f"{name}.Q",
+            "object_qmgr": f"{name}.ANY" if kind == "GATE" else "",
+            "open_id": {"NEW": 1 + day, "OWN": None, "GATE": None}.get(kind, 1),
+            "recorded_route": f"{name}.APP>{name}.{other}" if kind == "SEEN" else None,
+            "put_time": FIRST_DAY + timedelta(hours=23 + day, minutes=minute),
+        }
+        for name, kind, _, other in ESTATES
+        for minute in range(60)
+    ]
+    return pd.DataFrame(rows).astype({"open_id": "Int64"})
+
+
+def run_job(lake, day, messages, **options):
+    start = FIRST_DAY + timedelta(days=day)
+    period = {"feed": "pay", "period": f"{start:%Y-%m-%d}", "time_zone": "UTC"}
+    return lake.daily(site(day), messages, valid_from=start, **period, **options)
+
+
+def verdicts_of(lake, folder, facts, messages):
+    file = folder / "intent.yml"
+    file.write_text(json.dumps({"assertions": [{"name": fact, "fact": fact} for fact in facts]}))
+    gates = run_job(lake, 1, messages, gates=file).to_json()["validate_outcomes"]["results"]
+    found = {gate["gate"]: gate["assessment"] or {"verdict": "ok"} for gate in gates}
+    return {fact: found[fact] for fact in facts}
+
+
+@pytest.fixture(scope="module")
+def second_night(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("kept")
+    with cw.lake(folder / "lake", create=True, settings={"null_open_id": "own"}) as lake:
+        run_job(lake, 0, puts(0))
+        return verdicts_of(lake, folder, EXPECTED, puts(1))
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(("fact", "verdict"), EXPECTED.items())
+def test_an_older_handle_counts_wherever_its_open_could_have_gone(second_night, fact, verdict):
+    assert second_night[fact]["verdict"] == verdict, second_night[fact]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("setting", "verdict"), [("", "unknown"), ("shared", "unknown"), ("own", "ok")]
+)
+def test_only_a_handle_of_unknown_age_can_be_on_a_host_that_was_lost_before_its_puts(
+    tmp_path, monkeypatch, setting, verdict
+):
+    if setting == "own":
+        monkeypatch.delattr(kept_routes, "History")  # No earlier snapshot may be read.
+    fact = "load(OWNB.Q on OWNB.B) <= 40 per hour"
+    with cw.lake(tmp_path / "lake", create=True, settings={"null_open_id": setting}) as lake:
+        lake.daily(site(0), valid_from=FIRST_DAY, time_zone="UTC")
+        found = verdicts_of(lake, tmp_path, [fact], puts(1).query("qmgr == 'OWNB.APP'"))[fact]
+    assert found["verdict"] == verdict
+    assert ("null_open_id=own" in found.get("verdict_text", "")) == (not setting)
