@@ -493,7 +493,7 @@ def _exit_code(result: DailyResult) -> int:
     from clwl_spark.cli.screen.streams import note
     from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 
-    failed = [validation for validation in result.validations if validation.failed]
+    failed = result.failed_validations
     for validation in failed:
         note(f"clwl: {validation.subject}: {gates_summary(validation)}")
     if result.load_error:

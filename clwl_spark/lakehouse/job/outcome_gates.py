@@ -21,7 +21,8 @@ def validate_job_outcomes(
     request = replace(settings.gates, outcomes=True, span=context.lake.span)
     report = validate(context, request)
     has_stated_period = bool(settings.scope.span) or not settings.scope.includes_changes
-    if report.failed or report.broken or has_stated_period or not (request.project.suites and load):
+    has_failed = report.fails_for_certain or report.broken
+    if has_failed or has_stated_period or not (request.project.suites and load):
         return report
 
     loaded = load.summary

@@ -65,9 +65,16 @@ class DailyResult:
         return [*filter(None, (self.validate, self.validate_outcomes))]
 
     @property
+    def failed_validations(self) -> list[ValidationReport]:
+        """Those whose gates fail the job. An unproven assertion passes with --fail-on harm."""
+        if self.fail_on == Verdict.HARM:
+            return [validation for validation in self.validations if validation.fails_for_certain]
+        return [validation for validation in self.validations if validation.failed]
+
+    @property
     def failed(self) -> bool:
         """Whether a gate or the load did not pass, or the verdict fails the job."""
-        gates_fail = any(validation.failed or validation.broken for validation in self.validations)
+        gates_fail = bool(self.failed_validations) or any(each.broken for each in self.validations)
         return gates_fail or self.load_error is not None or self.verdict_fails
 
     @property

@@ -55,6 +55,7 @@ class GateFinding:
         checked: the number of rows that were checked; None = not counted.
         error: why the gate could not be evaluated; blank = it was.
         assessment: for an assertion that does not pass, whether that is harm or unknown, and why.
+        is_unproven: the assertion was evaluated in full, and holds under some readings.
     """
 
     failing: int
@@ -62,6 +63,7 @@ class GateFinding:
     checked: int | None = None
     error: str = ""
     assessment: Assessment | None = None
+    is_unproven: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,6 +199,12 @@ class ValidationReport:
     def failed(self) -> bool:
         """Whether a quality gate of severity error failed."""
         return bool(self.having(GateVerdict.FAILED, Severity.ERROR))
+
+    @property
+    def fails_for_certain(self) -> bool:
+        """Whether it has `failed`, and not only because of assertions that are unproven."""
+        failures = self.having(GateVerdict.FAILED, Severity.ERROR)
+        return not all(gate.found.is_unproven for gate in failures)
 
     @property
     def quarantines(self) -> bool:

@@ -45,14 +45,18 @@ from clwl_spark.tools.assertions.intent_checks.bindings import (
 from clwl_spark.tools.assertions.intent_checks.flows import Portion
 from clwl_spark.tools.assertions.intent_checks.judgement import (
     NEGLIGIBLE,
-    ROTATION_REASON,
     Figure,
     Swing,
 )
 from clwl_spark.tools.assertions.intent_checks.kept_routes import KeptChoice, KeptRoutes
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts, RouteKey, total_of
 from clwl_spark.tools.shared.loads.handles import FEW_MESSAGES, Handles, channel_reason
-from clwl_spark.tools.shared.loads.scenarios import ORDER_REASON, Loads, loads_during
+from clwl_spark.tools.shared.loads.scenarios import (
+    ORDER_REASON,
+    ROTATION_REASON,
+    Loads,
+    loads_during,
+)
 from clwl_spark.tools.shared.loads.traffic import HourlyPuts, hourly_puts
 
 _DEVIATIONS: Final = 4

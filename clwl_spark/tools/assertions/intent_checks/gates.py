@@ -76,6 +76,7 @@ class _Breach(NamedTuple):
 
     row: Row
     assessment: Assessment
+    is_evaluated: bool = True
 
 
 class AssertionGates:
@@ -339,7 +340,8 @@ def _breaches(report: AssertionReport) -> dict[Assertion, list[_Breach]]:
 def _not_evaluated(why: str) -> _Breach:
     """Return a failing row. A gate with an error would leave its snapshot unpublished instead."""
     detail = f"cannot be evaluated: {why}"
-    return _Breach({"detail": detail}, Assessment(Verdict.UNKNOWN, f"an assertion {detail}"))
+    assessment = Assessment(Verdict.UNKNOWN, f"an assertion {detail}")
+    return _Breach({"detail": detail}, assessment, is_evaluated=False)
 
 
 def _as_gates(breaches: Mapping[Assertion, Sequence[_Breach]], started: float) -> list[GateResult]:
@@ -352,12 +354,15 @@ def _as_gates(breaches: Mapping[Assertion, Sequence[_Breach]], started: float) -
         certain_first = sorted(found, key=lambda breach: breach.assessment.verdict != Verdict.HARM)
         worst = certain_first[0].assessment if found else None
         rows = tuple(breach.row for breach in certain_first[:KEPT_ROWS])
+        is_unproven = bool(found) and all(
+            breach.is_evaluated and breach.assessment.verdict == Verdict.UNKNOWN for breach in found
+        )
         result = GateResult(
             gate=assertion.name + where,
             suite=ASSERTION_SUITE,
             table="",
             severity=Severity.ERROR,
-            found=GateFinding(len(found), rows, assessment=worst),
+            found=GateFinding(len(found), rows, assessment=worst, is_unproven=is_unproven),
             engine=ASSERTION_SUITE,
             seconds=seconds,
             title=statement_text(assertion.statement),

@@ -19,7 +19,6 @@ from clwl_spark.tools.assertions.evaluate import Measurement, Requirement, is_me
 
 NEGLIGIBLE: Final = 1e-6
 """A number of messages that is only the error of floating-point sums."""
-ROTATION_REASON: Final = "the result depends on where MQ's rotation stood, which cannot be exported"
 _DIGITS: Final = 6
 _MAX_PARTS: Final = 256
 """The gaps between more parts than this are too small to matter."""

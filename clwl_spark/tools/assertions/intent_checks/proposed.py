@@ -61,7 +61,7 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     portion_of,
     portions_by_route,
 )
-from clwl_spark.tools.assertions.intent_checks.judgement import ROTATION_REASON, Figure, Swing, hull
+from clwl_spark.tools.assertions.intent_checks.judgement import NEGLIGIBLE, Figure, Swing, hull
 from clwl_spark.tools.assertions.intent_checks.targets import (
     Instances,
     NotEvaluatedError,
@@ -91,6 +91,7 @@ from clwl_spark.tools.assertions.results import (
 from clwl_spark.tools.shared.loads.handles import Handles
 from clwl_spark.tools.shared.loads.scenarios import (
     ORDER_REASON,
+    ROTATION_REASON,
     Estimate,
     Loaded,
     Loads,
@@ -109,11 +110,13 @@ class _Measured(NamedTuple):
     Attributes:
         values: the expected value, and then the extremes that the readings allow.
         figure: the readings; None if there is only one.
+        is_unproven: a standby may or may not get messages.
     """
 
     case: CaseClauses
     values: Sequence[Measurement]
     figure: Figure | None = None
+    is_unproven: bool = False
 
 
 def check_assertions(  # noqa: PLR0913
@@ -266,8 +269,38 @@ class _TrafficCheck:
                         shifts = _shifts(during[outage], sent, target, of_case, self._handles)
                         yield _possible_shares(case, during[outage], sent, target, [*shifts])
                     else:
-                        idle = _is_idle(during[outage], sent, target, self._standbys)
-                        yield _Measured(case, [idle])
+                        yield self._idleness(case, during[outage], sent, target)
+
+    def _idleness(self, case: CaseClauses, paths: Paths, mix: _Mix, standby: Target) -> _Measured:
+        """Measure 1 if a standby gets nothing that another host could take, or else less."""
+        name = f"{standby.queue} on {standby.host}"
+        bypassed = {put: bypassed_hosts(paths, put, standby, self._standbys) for put in mix}
+        wrong = {put: mix[put] for put, hosts in bypassed.items() if hosts}
+        if not wrong:
+            text = f"{name} gets nothing while another host can be used"
+            return _Measured(case, [Measurement(1.0, text)])
+        expected = {put: mix[put] * portion_of(paths, put, standby).reached for put in wrong}
+        reached = sum(expected.values())
+        share = reached / sum(mix.values())
+        senders = first_names(sorted({put.qmgr for put in wrong}))
+        hosts = first_names(sorted(set(chain.from_iterable(bypassed.values()))))
+        text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
+        text += f", although {hosts} can be used"
+        if all(put.qmgr == standby.host for put in wrong):
+            text += f". {local_puts_text(standby)}"
+
+        # Without traffic, the question is whether some put can reach the standby.
+        is_unproven = False
+        if self._handles and all(put in self._handles.puts for put in wrong):
+            shifts = _shifts(paths, wrong, standby, None, self._handles, is_rounded=False)
+            swings = [shift.swing for shift in shifts if shift.swing]
+            least = reached + sum(swing.extent.least for swing in swings)
+            # Less than one message of a sender can be rounded down to none.
+            is_unproven = min(least, max(expected.values())) < 1 - NEGLIGIBLE
+            if is_unproven:
+                reason = Figure(reached, swings).reason or ROTATION_REASON
+                text += f", but that is not certain: {reason}"
+        return _Measured(case, [Measurement(-share, text)], is_unproven=is_unproven)
 
     def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
         """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
@@ -370,7 +403,7 @@ class _TrafficCheck:
         values = [Measurement(messages, text)]
         most = ceil(peak.messages)
         reason = ROTATION_REASON
-        if risk := loads.risk(keys, fact.most):
+        if risk := loads.risk(keys, fact.most, rounds=True):
             most, reason = risk
         if most > messages:
             text = f"{name} can get {counted(most, 'message')} in an hour: {reason}"
@@ -387,6 +420,8 @@ def _outcome(found: _Measured, required: Requirement) -> CaseOutcome:
     """Return the outcome of an expected value, or of an extreme if only that fails."""
     case = case_text(found.case)
     expected, *extremes = (case_outcome(value, required, case) for value in found.values)
+    if found.is_unproven:
+        return expected._replace(holds=False, is_unproven=True)
     if found.figure is None:
         return expected
     verdict = found.figure.verdict(required)
@@ -461,7 +496,13 @@ def _possible_shares(
 
 
 def _shifts(
-    paths: Paths, mix: _Mix, target: Target, loads: Loads | None, handles: Handles | None
+    paths: Paths,
+    mix: _Mix,
+    target: Target,
+    loads: Loads | None,
+    handles: Handles | None,
+    *,
+    is_rounded: bool = True,
 ) -> Iterator[_Shift]:
     stakes: list[tuple[Put, Stake]] = []
     by_route = partial(portions_by_route, paths, target=target)
@@ -496,7 +537,7 @@ def _shifts(
                 passing,
                 HandlesInHour(own_handles) if own_handles and not is_by_channel else None,
                 is_competing=bool(loads and loads.is_competing(hop.place)),
-                is_rounded=True,
+                is_rounded=is_rounded,
             )
             yield _Shift(competing, swing)
 
@@ -529,21 +570,3 @@ def _share_of(branch: Branch, sampled: Mapping[ChannelKey, float]) -> float:
     return (
         sampled.get((route[c.DEST_QMGR], route[c.CHANNEL]), branch.share) if route else branch.share
     )
-
-
-def _is_idle(paths: Paths, mix: _Mix, standby: Target, standbys: Standbys) -> Measurement:
-    """Return 1 if a standby gets nothing that another host could take, or else less."""
-    name = f"{standby.queue} on {standby.host}"
-    bypassed = {put: bypassed_hosts(paths, put, standby, standbys) for put in mix}
-    wrong = [put for put, hosts in bypassed.items() if hosts]
-    if not wrong:
-        return Measurement(1.0, f"{name} gets nothing while another host can be used")
-    reached = sum(mix[put] * portion_of(paths, put, standby).reached for put in wrong)
-    share = reached / sum(mix.values())
-    senders = first_names(sorted({put.qmgr for put in wrong}))
-    hosts = first_names(sorted(set(chain.from_iterable(bypassed.values()))))
-    text = f"{name} gets {precise_percent(share)} of the messages (from {senders})"
-    text += f", although {hosts} can be used"
-    if all(put.qmgr == standby.host for put in wrong):
-        text += f". {local_puts_text(standby)}"
-    return Measurement(-share, text)

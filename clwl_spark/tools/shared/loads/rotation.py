@@ -61,6 +61,21 @@ def rotations_of(puts: Iterable[tuple[Put, tuple[Route, ...]]]) -> list[Rotation
     return rotations
 
 
+def rounding_gain(expected: NDArray[np.float64], parts: NDArray[np.float64]) -> ByHour:
+    """Return the most that a load gains when a rotation gives each route whole messages.
+
+    Args:
+        expected: by route and hour, its messages in the long run.
+        parts: by route and hour, how much a message on it adds to the load.
+    """
+    best_first = np.argsort(-parts, axis=0)
+    fractions = np.take_along_axis(expected % 1, best_first, axis=0)
+    # The fractions add up to the messages of an unfinished rotation, and a route gets at most one.
+    room = np.ceil(fractions)
+    extra = (fractions.sum(axis=0) - (room.cumsum(axis=0) - room)).clip(0, room)
+    return np.asarray(((extra - fractions) * np.take_along_axis(parts, best_first, 0)).sum(axis=0))
+
+
 def sample_of(messages: Sequence[ByHour]) -> NDArray[np.int64]:
     """Return the number of choices that stand for each put in each hour."""
     by_put = np.array(messages).clip(min=0)

@@ -41,6 +41,7 @@ from clwl_spark.tools.shared.loads.order import ALL_TRIALS, Order, Stop, read_or
 from clwl_spark.tools.shared.loads.rotation import (
     Rotation,
     rotations_of,
+    rounding_gain,
     routes_in_rotation,
     sample_of,
     sampled_shares,
@@ -126,6 +127,7 @@ class Estimate(StrEnum):
 
 
 ORDER_REASON: Final = "queues share a rotation, and the order of their puts divides them unevenly"
+ROTATION_REASON: Final = "the result depends on where MQ's rotation stood, which cannot be exported"
 
 
 class Peak(NamedTuple):
@@ -222,28 +224,38 @@ class Loads:
         estimates = frozenset(reason for reason, bit in _BITS.items() if bits & bit)
         return Peak(float(total[busiest]), self.hours[busiest], estimates)
 
-    def risk(self, keys: Iterable[Loaded], limit: int) -> Risk | None:
-        """Return the worst case of `peak`, if bindings or the order can take it over a limit."""
-        risks = (self._risk_at(nodes, limit) for nodes in self._numbers(keys) if nodes)
+    def risk(self, keys: Iterable[Loaded], limit: int, *, rounds: bool = False) -> Risk | None:
+        """Return the worst case of `peak`, if bindings or the order can take it over a limit.
+
+        With `rounds`, every sender and gateway can also round its rotation up.
+        """
+        of_kinds = filter(None, self._numbers(keys))
+        risks = (self._risk_at(nodes, limit, rounds=rounds) for nodes in of_kinds)
         return max(filter(None, risks), default=None)
 
-    def _risk_at(self, nodes: Sequence[int], limit: int) -> Risk | None:
+    def _risk_at(self, nodes: Sequence[int], limit: int, *, rounds: bool) -> Risk | None:
         flows = self._flows
         expected = flows.circuit.messages[nodes].sum(axis=0)
         stakes = self._turns.stakes_in(nodes, limit)
         rises = (flows.messages_at(put) * stake.gains.max(axis=0) for put, stake in stakes.items())
         # The messages are read only if it matters how they are ordered or divided among handles.
         ceiling = expected + self._bindings.ceiling(nodes) + sum(rises)
-        if round(ceiling.max()) <= limit:
+        # No route is rounded by a whole message.
+        if round(ceiling.max()) + (flows.route_count if rounds else 0) <= limit:
             return None
+        rounded = self._rounding(nodes, 1) if rounds else []
+        if round((ceiling + sum(gain for _, gain in rounded)).max()) <= limit:
+            return None
+        by_rounding = self._unbound_total(rounded)
         by_order = self._turns.rise(stakes)
         by_bindings, reasons = self._bindings.shift(nodes)
-        most = expected + by_order + by_bindings
+        most = expected + by_order + by_bindings + by_rounding
         hour = most.argmax()
         if round(most[hour]) <= max(limit, round(expected.max())):
             return None
-        is_bound = by_bindings[hour] > by_order[hour]
-        return Risk(round(most[hour]), reasons[hour] if is_bound else ORDER_REASON)
+        causes = [(by_order, ORDER_REASON), (by_bindings, reasons[hour])]
+        _, reason = max([*causes, (by_rounding, ROTATION_REASON)], key=lambda each: each[0][hour])
+        return Risk(round(most[hour]), reason)
 
     def floor(self, keys: Iterable[Loaded], limit: int) -> Risk:
         """Return the best case of `peak`: what some hour has wherever the messages go."""
@@ -254,10 +266,41 @@ class Loads:
         losses = {put: Stake(-stake.parts, stake.shares) for put, stake in stakes.items()}
         by_order = self._turns.rise(losses)
         by_bindings, reasons = self._bindings.downward.shift(nodes)
+        by_rounding = self._unbound_total(self._rounding(nodes, -1))
         least = self._flows.circuit.messages[nodes].sum(axis=0) - by_order - by_bindings
+        least -= by_rounding
         hour = least.argmax()
-        reason = ORDER_REASON if by_order[hour] > by_bindings[hour] else reasons[hour]
+        causes = [(by_bindings, reasons[hour]), (by_order, ORDER_REASON)]
+        _, reason = max([*causes, (by_rounding, ROTATION_REASON)], key=lambda each: each[0][hour])
         return Risk(floor(round(least[hour], _DIGITS)), reason)
+
+    def _rounding(self, nodes: Sequence[int], sign: int) -> list[tuple[list[Put], ByHour]]:
+        """Return the puts of each rotation, and what its rounding can add to some nodes.
+
+        With the sign -1, return what it can take away.
+        """
+        flows = self._flows
+        reach = flows.circuit.reach(np.array(nodes))
+        rotations: dict[object, tuple[NDArray[np.float64], list[Put]]] = {}
+        for number in np.flatnonzero(reach.any(axis=1)).tolist():
+            put = flows.nodes.keys[number]
+            if isinstance(put, Put) and put in flows.places and len(flows.places[put].routes) > 1:
+                parts = flows.parts_by_route(put, reach).round(_DIGITS)
+                key = (put.qmgr, flows.places[put].routes, parts.tobytes())
+                rotations.setdefault(key, (parts, []))[1].append(put)
+        rounded = []
+        for parts, puts in rotations.values():
+            expected = np.sum([flows.messages_at(put) * flows.route_shares(put) for put in puts], 0)
+            rounded.append((puts, rounding_gain(expected.round(_DIGITS), sign * parts)))
+        return rounded
+
+    def _unbound_total(self, rounded: Iterable[tuple[list[Put], ByHour]]) -> ByHour:
+        """Add up the results of `_rounding`. What bindings can move includes their rounding."""
+        total = np.zeros(len(self.hours))
+        for puts, gain in rounded:
+            bound = (put for put in puts if gain.any() and self._flows.places[put].is_bound)
+            total += np.where(sum(self._bindings.movable(put) for put in bound) > 0, 0.0, gain)
+        return total
 
     def shifts_by_order(self, stakes: Iterable[tuple[Put, Stake]]) -> list[list[Extent]]:
         """Return what the order adds to some stakes in the whole period, by group and trial.
@@ -482,6 +525,19 @@ class _Flows:
         return np.array(
             [self.route_share(put, *route) for route in self.places[put].shares.items()]
         )
+
+    def parts_by_route(self, put: Put, reach: NDArray[np.float64]) -> NDArray[np.float64]:
+        """Return by route and hour what a message of a place adds, given each node's `reach`."""
+        place = self.places[put]
+        parts = {key: np.zeros(reach.shape[1]) for key in place.shares}
+        for key, target, _ in place.moves:
+            if key:
+                parts[key] += reach[self.nodes.numbers[target]]
+        return np.array(list(parts.values()))
+
+    @property
+    def route_count(self) -> int:
+        return sum(len(place.routes) for place in self.places.values())
 
     def _add(self, puts: Collection[Put], sign: int) -> None:
         nodes = np.array([self.nodes.numbers[_OwnPuts(put)] for put in puts], np.int64)
@@ -813,11 +869,7 @@ class _Turns:
                 continue
             place = flows.places[put]
             if len(place.routes) > 1 and self.rotation_of(put):
-                parts = {key: np.zeros(reach.shape[1]) for key in place.shares}
-                for key, target, _ in place.moves:
-                    if key:
-                        parts[key] += reach[flows.nodes.numbers[target]]
-                stakes[put] = Stake(np.array(list(parts.values())), flows.route_shares(put))
+                stakes[put] = Stake(flows.parts_by_route(put, reach), flows.route_shares(put))
         return self.contested(stakes)
 
     def contested(self, stakes: Mapping[Put, Stake]) -> dict[Put, Stake]:

@@ -7,6 +7,7 @@ of both hosts, and must get the same verdict, because the stored draw favours on
 # ruff: noqa: PT009  (`assert_` is our method)
 
 import json
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import cycle, islice
 
@@ -16,6 +17,7 @@ from tools.shared.loads.estates import tables_of
 
 import clwl_spark as cw
 from clwl_spark.errors import GateError
+from clwl_spark.routing.paths.verdicts import Verdict
 
 pytestmark = pytest.mark.full
 
@@ -33,17 +35,31 @@ HANDLES = {
     "GATE": None,
     "TWICE": [1],
     "FLOOR": [1],
+    "SPARE": [1],
 }
 """The handles that take each estate's 60 puts an hour in turn. Only FREE does not bind on open."""
 GATEWAYS = {"GATE": ["GW"], "TWICE": ["GW", "B"], "FLOOR": ["GW", "A"]}
 """The gateways by which APP reaches Q. One that is a host too keeps what it gets."""
-OTHERS = ("ODD", "TURN", "RANK", "SMALL", "RESUME", "ENABLE", "SLOW", "RIVAL", "HOME", "WAIT")
+OTHERS = (
+    "ODD",
+    "TURN",
+    "RANK",
+    "SMALL",
+    "RESUME",
+    "ENABLE",
+    "SLOW",
+    "RIVAL",
+    "HOME",
+    "WAIT",
+    "MANY",
+)
 WEIGHTS = {
     "RANK": (95, 5),
     "SMALL": (95, 2),
     **dict.fromkeys(("RESUME", "ENABLE", "SLOW"), (40, 40)),
 }
 EVEN = "between 45% and 55%"
+MISSPELLED = "load(ONE.QQ on ONE.A) <= 40 per hour"
 
 
 def share(name, bounds=EVEN):
@@ -79,6 +95,12 @@ IN_BOTH = {
     **expecting("ok", limit("TWICE", 60)),
     **expecting("unknown", limit("ODD", 30), saying="rotation"),
     **expecting("harm", any_host("ODD", 30)),
+    # Each of four senders gives a host 7 or 8 of its 15 messages.
+    **expecting("unknown", limit("MANY", 28), limit("MANY", 31), saying="rotation"),
+    **expecting("ok", limit("MANY", 32)),
+    **expecting("harm", limit("MANY", 27)),
+    **expecting("unknown", ["standby(SPARE.Q on SPARE.A)"], saying="each handle"),
+    **expecting("harm", ["standby(ODD.Q on ODD.A)"]),
     **expecting("unknown", share("TURN", ">= 40%"), limit("TURN", 6), saying="rotation"),
     **expecting("harm", share("RANK", "between 4% and 6%")[1:], share("SMALL", ">= 4%")[1:]),
     **expecting("harm", share("RIVAL")),
@@ -88,6 +110,7 @@ IN_BOTH = {
 }
 """The job and `assert` must agree on these."""
 IN_THE_JOB = {
+    **expecting("unknown", [MISSPELLED], saying="cannot be evaluated"),
     **expecting("ok", share("SEEN"), limit("SEEN", 30)),
     **expecting("harm", limit("SEEN", 29)),
     # Messages that wait for both channels count once they have arrived.
@@ -114,6 +137,7 @@ def estates():
     queues = [
         (*row[:3], row[3] | {"clwluseq": "ANY" if row[2] == "HOME" else "LOCAL"}) for row in queues
     ]
+    channels += [(f"MANY.APP{number}", "MANY", {}) for number in range(4)]
     for name, gateways in GATEWAYS.items():
         alias = {"qtype": "QREMOTE", "defbind": "OPEN" if gateways[1:] else "NOTFIXED"}
         channels.append((f"{name}.GW", name, {}))
@@ -169,6 +193,8 @@ def puts():
     put("STAYS", 60, hours=[12], handles=[1])
     put("WAIT", 60, range(1, 8))
     put("ODD", 61)
+    for number in range(4):
+        put("MANY", 15, sender=f"APP{number}")
     put("HOME", 61, sender="A")
     put("TURN", 18, range(24), "QR")
     put("RANK", 20, range(24))
@@ -244,6 +270,8 @@ def test_an_unproven_assertion_is_unknown_until_the_fact_is_stated(tmp_path):
     with cw.lake(tmp_path / "lake", create=True) as lake:
         unproven = lake.daily(tables, day, **job)
         asserted = lake.assert_(file)
+        tolerant = lake.daily(tables, day, **job, fail_on="harm")
+    assert (tolerant.verdict, tolerant.failed) == ("unknown", False)
     assert (unproven.verdict, unproven.failed, asserted.failed) == ("unknown", True, True)
     assert "null_open_id=own" in unproven.to_json()["verdict_text"]
     assert (asserted.to_json()["failed"], asserted.to_json()["unknown"]) == (2, 2)
@@ -251,3 +279,22 @@ def test_an_unproven_assertion_is_unknown_until_the_fact_is_stated(tmp_path):
     with cw.lake(tmp_path / "lake", settings={"null_open_id": "own"}) as lake:
         assert lake.daily(tables, day, **job).verdict == "ok"
         assert not lake.assert_(file).failed
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("fact", "fail_on", "failed"),
+    [
+        (limit("ONE", 40)[0], "unknown", True),
+        (limit("ONE", 40)[0], "harm", False),
+        (limit("ONE", 40)[0], None, True),
+        (any_host("ONE", 59)[0], "harm", True),
+        (MISSPELLED, "harm", True),
+    ],
+)
+def test_only_an_unproven_assertion_passes_with_fail_on_harm(night, fact, fail_on, failed):
+    job = night[0].value
+    results = tuple(gate for gate in job.validate_outcomes.results if gate.gate == fact)
+    outcomes = replace(job.validate_outcomes, results=results)
+    result = replace(job, validate_outcomes=outcomes, fail_on=fail_on and Verdict(fail_on))
+    assert (outcomes in result.failed_validations) == failed
