@@ -203,7 +203,7 @@ def _examine(
     source: TableSource,
 ) -> list[Risk]:
     """Return the risks of some cohorts. `failed` counts the draw's harm by target."""
-    followed = _follow(History(source, rule_set), cohorts, drawn, _routes_at_open)
+    followed = _follow(History(source, rule_set), cohorts, drawn, routes_at_open)
     followed = _with_overflows(followed)
     doomed = doomed_targets([_outlook(examined, failed) for examined in followed])
     return [
@@ -239,7 +239,7 @@ def _follow(
             followed.append(_Examined(cohort, own_routes, own_fates, own_drawn))
             for route, fate in own_fates.items():
                 for put in () if route in own_drawn or fate.stops else fate.handles:
-                    at_gateway = _at_gateway(cohort, put)
+                    at_gateway = on_gateway(cohort, put)
                     if _choice_of(at_gateway) not in seen:
                         seen.add(_choice_of(at_gateway))
                         at_gateways.append(at_gateway)
@@ -253,7 +253,7 @@ def _trips(cohort: Cohort, routes: Routes) -> list[Trip]:
     return [trip.over(key, route) for key, route in routes.items()]
 
 
-def _at_gateway(cohort: Cohort, put: Put) -> Cohort:
+def on_gateway(cohort: Cohort, put: Put) -> Cohort:
     """Return a cohort as it would be on a gateway whose channel's handle the draw does not show."""
     return cohort._replace(
         place=Put.of(put.request("")),
@@ -267,7 +267,7 @@ def _at_gateway(cohort: Cohort, put: Put) -> Cohort:
     )
 
 
-def _routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
+def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
     """Return the routes that each cohort could have chosen, unless MQ has recorded another."""
     snapshots = [
         [cohort.opened_under]

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from clwl_spark.checks.binding_notes import effective_bind
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
 from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes
-from clwl_spark.lakehouse.choices.risks import _at_gateway, _routes_at_open
+from clwl_spark.lakehouse.choices.risks import on_gateway, routes_at_open
 from clwl_spark.lakehouse.choices.uses import read_put_kinds, read_uses
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
@@ -161,7 +161,7 @@ class KeptRoutes:
             for cohort in own
             if cohort.is_bound and not cohort.shown and cohort.opened_under != cohort.snapshot_id
         ]
-        all_routes = _routes_at_open(self._history, [cohort for _, cohort in open_cohorts])
+        all_routes = routes_at_open(self._history, [cohort for _, cohort in open_cohorts])
         at_places = Counter((key, each.place) for key, own in cohorts.items() for each in own)
         found = []
         for (key, cohort), at_open in zip(open_cohorts, all_routes, strict=True):
@@ -194,7 +194,7 @@ class KeptRoutes:
             plan = flow_hop.hop.plan
             binds = binds_channel(place.request(""), plan[c.KIND], plan[c.BIND_DEFAULT])
             if binds and place not in used and flow_hop.next_hops:
-                yield _at_gateway(whole, place)
+                yield on_gateway(whole, place)
 
     def _flow_hops(self, key: _Key, known: Iterable[KeptChoice]) -> dict[Put, FlowHop]:
         """Return the hops that a put can make, also beyond its kept routes, by place."""
