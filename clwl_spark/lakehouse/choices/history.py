@@ -107,7 +107,7 @@ class History:
     def names_that_lose_hosts(
         self, lake: Lake, names: set[str], since: int, until: int
     ) -> set[str]:
-        """Return the names that lose an instance, or its CLUSRCVR, during a period."""
+        """Return the names that lose an instance, its target or its CLUSRCVR during a period."""
         heads = list(dict.fromkeys(self.paths.heads[name] for name in self.during(since, until)))
         if len(heads) <= 1:  # This saves reading it.
             return set()
@@ -117,15 +117,11 @@ class History:
 
 
 def _instances(snapshot: Snapshot, names: set[str]) -> set[tuple[str, ...]]:
-    """Return the (name, queue manager, cluster, channel) by which some names can be reached."""
+    """Return the definitions by which some names can be reached, each with a CLUSRCVR."""
     channels = defaultdict(list)
     for qmgr, channel in snapshot.distinct(CLUSTER_CHANNELS.name, [c.QMGR, c.CHANNEL]):
         channels[qmgr].append(channel)
-    queues = snapshot.distinct(
-        QUEUES.name, [c.QUEUE, c.QMGR, c.CLUSTER], lambda column: is_in(column(c.QUEUE), names)
-    )
-    return {
-        (name, qmgr, cluster, channel)
-        for name, qmgr, cluster in queues
-        for channel in channels[qmgr]
-    }
+    # A handle keeps the earlier target of an alias or remote queue.
+    columns = [c.QUEUE, c.QMGR, c.CLUSTER, c.TARGET, c.RNAME, c.RQMNAME]
+    queues = snapshot.distinct(QUEUES.name, columns, lambda column: is_in(column(c.QUEUE), names))
+    return {(*queue, channel) for queue in queues for channel in channels[queue[1]]}

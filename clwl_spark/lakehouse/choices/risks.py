@@ -122,7 +122,10 @@ def _targets_that_lose_hosts(
 ) -> set[Put]:
     """Return the puts whose handle may be bound to an instance that no plan lists any longer."""
     names = {
-        use.target: use.plan[c.RESOLVED_QMGR] or use.plan[c.RESOLVED_OBJECT] or ""
+        use.target: {
+            use.target.object_name,
+            use.plan[c.RESOLVED_QMGR] or use.plan[c.RESOLVED_OBJECT] or "",
+        }
         for use in uses
         if use.hop == 1 and (use.is_bound or null_open_id != NullOpenId.OWN)
     }
@@ -130,8 +133,8 @@ def _targets_that_lose_hosts(
         return set()
     since = min(use.first_put for use in uses) - HANDLE_AGE
     until = max(use.last_put for use in uses)
-    shrunk = history.names_that_lose_hosts(lake, set(names.values()), since, until)
-    return {target for target, name in names.items() if name in shrunk}
+    shrunk = history.names_that_lose_hosts(lake, set().union(*names.values()), since, until)
+    return {target for target, own in names.items() if own & shrunk}
 
 
 def _without_harmless_lengths(

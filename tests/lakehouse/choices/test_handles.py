@@ -201,6 +201,21 @@ def test_a_handle_has_the_hosts_of_its_open_on_an_earlier_day(spark, tmp_path):
         assert in_doubt(lake, "UNKNOWN_CHOICE") == {("BEFORE", "ORDERS"): 100}
 
 
+def test_a_handle_keeps_the_earlier_target_of_its_alias(spark, tmp_path):
+    def queues(target, *, is_old_usable):
+        rows = [queue(host, name) for host in HOSTS for name in ("OLD", "NEW")]
+        rows[2]["put_enabled"] = is_old_usable
+        return [*rows, queue("APP", "ORDERS", qtype="QALIAS", cluster="", target=target)]
+
+    tables = history(
+        estate(START, ["APP"], queues=queues("OLD", is_old_usable=True)),
+        estate(FAILURE, ["APP"], queues=queues("NEW", is_old_usable=False)),
+    )
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        assert not daily(lake, tables, puts(open_id=1)).to_json()["failures"]
+        assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "ORDERS"): 76}
+
+
 def test_an_accepted_fault_raises_no_doubt_about_the_handle(spark, tmp_path):
     unreadable = [queue("H1", "ORDERS", qget="DISABLED"), queue("H2", "ORDERS", qget="ENABLED")]
     tables = estate(START, ["APP"], queues=unreadable)
