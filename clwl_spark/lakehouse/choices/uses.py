@@ -79,7 +79,9 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
     """
     is_harmed = F.col(DISPOSITION).isin(*map(str, HARMFUL)) | F.col(CAUSE).isin(*UNREADABLE_CAUSES)
     keys: list[Column | str] = [
-        *(FIRST_PLAN_ID, c.PLAN_ID, *drawn_route(), c.SNAPSHOT_ID, HOP),
+        *(FIRST_PLAN_ID, c.PLAN_ID),
+        *drawn_route(),
+        *(c.SNAPSHOT_ID, HOP),
         F.coalesce(c.BOUND, F.lit(False)).alias(c.BOUND),
         is_recorded().alias("is_recorded"),
         F.coalesce(HAPPENS, F.lit(True)).alias(HAPPENS),  # The hops of `cw.route` lack the column.

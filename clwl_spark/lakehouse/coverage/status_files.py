@@ -41,7 +41,7 @@ def overdue_saves(
         earlier = save.time - _EARLIER_DAYS
         first = np.searchsorted(times, earlier - _SAME_TIME_OF_DAY)
         end = np.searchsorted(times, earlier + _SAME_TIME_OF_DAY, side="right")
-        return save.is_between_dumps and np.count_nonzero(end - first) > 1
+        return bool(save.is_between_dumps and np.count_nonzero(end - first) > 1)
 
     def has_other_outages(position: int) -> bool:
         return saves[position].channels_down != saves[position - 1].channels_down
