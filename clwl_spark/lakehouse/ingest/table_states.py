@@ -38,7 +38,7 @@ from clwl_spark.tables import columns as c
 DEFINITION_TABLES: Final = tuple(other_than(CONTENT, *MOMENTARY_TABLES, CAPTURES.name))
 KEPT: Final = "kept"
 """Stands for the snapshot that a queue manager's last known definitions come from."""
-_LONGEST_PAUSE: Final = timedelta(minutes=10)
+LONGEST_PAUSE: Final = timedelta(minutes=10)
 """Captures that are further apart are not of one pass over the estate, even if nothing repeats."""
 
 
@@ -213,7 +213,7 @@ class Replay:
             return []
         # The others may still have their turn, until a sender is polled again or the pass is over.
         repeated = [holding[qmgr].time for qmgr in poll.parts if qmgr in holding]
-        passed_until = max([poll.time - _LONGEST_PAUSE, *repeated])
+        passed_until = max([poll.time - LONGEST_PAUSE, *repeated])
         return [
             qmgr
             for qmgr, earlier in holding.items()
@@ -418,7 +418,7 @@ def _group_exports(
             last = current[-1].time
             is_joining = any(_new_keys(earlier, known) for earlier in current)
             is_joining &= bool(_new_keys(capture, known))
-            longest = max_lag if is_joining else _LONGEST_PAUSE
+            longest = max_lag if is_joining else LONGEST_PAUSE
             if last in stored_ends or capture.time - last > longest:
                 cut = len(current)
         current.append(capture)

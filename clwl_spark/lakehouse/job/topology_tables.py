@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.ingest.ingest import IngestSummary
 from clwl_spark.lakehouse.ingest.lost_columns import LastValues
 from clwl_spark.lakehouse.ingest.partial_exports import DEFINING
 from clwl_spark.lakehouse.ingest.pruned_rows import PrunedRows
+from clwl_spark.lakehouse.ingest.row_stamps import RowStamps, is_reusable
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.ingest.table_captures import SnapshotPlan, StoredTables
 from clwl_spark.lakehouse.ingest.table_states import (
@@ -316,10 +317,11 @@ class TableIngest:
             since = history.unconfirmed_since()
             fingerprints[last] = with_unconfirmed_since(fingerprints[last], since)
         # A stored capture with the same fingerprint is reused, so only the other times are read.
+        first = min(fingerprints, default=self._now)
         captures = {
             time: capture
             for time, capture in stored.items()
-            if capture.fingerprint == fingerprints.get(time)
+            if is_reusable(capture, fingerprints.get(time), first)
         }
         unknown = sorted(fingerprints.keys() - captures.keys())
         history.reject_future(unknown)
@@ -340,6 +342,9 @@ class TableIngest:
         self._given[name] = {
             time: self._with_stored(capture, absence) for time, capture in captures.items()
         }
+        if not (history.has_ends or history.invalid):
+            stamps = RowStamps(table.table, self._stated[name], self._stored.read)
+            self._given[name] = stamps.join(self._given[name], stored)
         self._rows_read[name] = sum(new_rows[samples[fingerprints[at]]].num_rows for at in unknown)
         self._invalid += history.invalid
 
