@@ -242,7 +242,10 @@ class TableHistory:
             (cells,) = texts.slice(first, 1).to_pylist()
             row = row_text(table.table, table.labels, cells, ())
             row += f"; {len(others) + 1:,} such row(s)"
-            reason = "is in the future; check the exporter's clock and --time-zone"
+            reason = (
+                "is in the future; check that the exporter's clock is right, and that you have "
+                "stated the zone in which it writes times"
+            )
             value = str(cells[STATED_TIME])
             self.invalid.append(
                 InvalidRow(table.table.name, table.labels[AS_OF], value, row, reason)

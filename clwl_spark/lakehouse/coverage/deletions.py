@@ -12,8 +12,8 @@ from clwl_spark.lakehouse.ingest.table_captures import unconfirmed_tables
 _TRUSTED: Final = timedelta(days=3)
 """A new version shows that its object exists, for as long as a daily export does."""
 _REMEDY: Final = (
-    "Have a deleted object's row ended: set hard_deletes in dbt, or invalidate_hard_deletes in "
-    "SQLMesh. If it is, add `--set history_records_deletions=true` to every job"
+    "Make the history record deletions: set hard_deletes in dbt, or invalidate_hard_deletes in "
+    "SQLMesh. Once it records them, add `--set history_records_deletions=true` to every job"
 )
 
 

@@ -97,10 +97,12 @@ def accept_messages(
     if isinstance(messages, pd.DataFrame):
         rows = arrow_from_pandas(messages)
         mapping = _map_by_content(FieldContents(names, rows), stated)
+        require_columns(mapping, names)
         conversion = _conversion(rows, mapping, options, has_later_times=has_later_times)
         frame, converted = _from_arrow(spark, rows, conversion)
     else:
         mapping, sample, unchecked = _map_spark_fields(messages, stated, may_read=may_read)
+        require_columns(mapping, names)
         conversion = _conversion(sample, mapping, options, has_later_times=has_later_times)
         frame, converted = _from_spark(messages, conversion)
 
@@ -148,11 +150,15 @@ def stated_fields(messages: Frame, fields: Mapping[str, str]) -> FieldMapping:
     return {column: by_lower_name[field.lower()] for column, field in fields.items()}
 
 
-def require_columns(present: Collection[str]) -> None:
-    """Raise `MissingColumnsError` unless these include the columns that every put needs."""
+def require_columns(present: Collection[str], fields: Collection[str]) -> None:
+    """Raise `MissingColumnsError` unless `present` has the columns that every put needs.
+
+    `fields` has the user's own columns, which the error lists.
+    """
     missing = pick(_COLUMN_TYPES, other_than((c.QMGR, *NEEDED), *present))
     if missing:
         remedy = f"add it, or name it with fields={{'{next(iter(missing))}': 'YOUR_COLUMN'}}"
+        remedy += f". The DataFrame's columns are: {', '.join(fields) or 'none'}"
         raise MissingColumnsError(MESSAGES.name, missing, {}, remedy)
 
 
@@ -296,7 +302,6 @@ def _conversion(
     sample: pa.Table, mapping: FieldMapping, options: ReadOptions, *, has_later_times: bool
 ) -> Conversion:
     """Decide which fields Spark cannot read as they are, and raise if the input is unusable."""
-    require_columns(mapping)
     if COUNT in mapping:
         raise UsageError(
             "rows with a count and an interval can only be loaded into a lake. If each row is one "

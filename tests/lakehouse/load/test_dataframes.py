@@ -136,6 +136,8 @@ def test_messages_that_cannot_be_stored_are_not_loaded(context, spark):
     frame = puts(spark, 1, 2)
     with pytest.raises(MissingColumnsError, match="put_time"):
         load_frame(context.lake, frame.drop("put_time"))
+    with pytest.raises(MissingColumnsError, match="seen_around"):
+        load_frame(context.lake, frame.drop("put_time").withColumn("seen_around", F.lit(1)))
     bad_time = F.when(F.col("put_seq") == 2, "noon").otherwise(F.col("put_time"))
     loaded = load_frame(context.lake, frame.withColumn("put_time", bad_time))
     assert [reject.line for reject in loaded.rejects] == [2]

@@ -128,7 +128,7 @@ def _convert(messages: Frame, options: FileOptions) -> LoadFile:
     mapping = map_fields(names, fields)
     # The converter decides about vague fields by their values.
     mapping |= vague_fields(names, mapping, fields)
-    require_columns([*mapping, *([c.QMGR] if options.reading.observer else [])])
+    require_columns([*mapping, *([c.QMGR] if options.reading.observer else [])], names)
     options = replace(options, fields=fields)
     kept = {column: field for column in options.kept if (field := column.find_field(names))}
 
