@@ -15,7 +15,7 @@ from clwl_spark.lakehouse.choices.doubtful import guessed_failures
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
 from clwl_spark.lakehouse.coverage.periods import SourceKind
 from clwl_spark.lakehouse.events.differences import harmed_shares
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.mq.read.records import UNDATED_DUMP
 from clwl_spark.mq.vocabulary import Disposition
@@ -40,7 +40,7 @@ def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
         *_in_repeated_hours(inquiry, doubts),
         *_under_undated_dumps(inquiry),
         *_in_holes(inquiry),
-        *guessed_failures(inquiry.risks, inquiry.open_failures),
+        *_by_simulated_choices(inquiry, doubts),
     ):
         guessed[count._replace(messages=0)] += count.messages
     if not guessed:
@@ -54,6 +54,13 @@ def count_guessed_harm(inquiry: Inquiry, doubts: Sequence[Doubt]) -> float:
 def _failures_during(inquiry: Inquiry, span: TimeSpan) -> list[EndingCount]:
     is_whole = inquiry.span & span == inquiry.span
     return (inquiry if is_whole else Inquiry(inquiry.context.during(span))).open_failures
+
+
+def _by_simulated_choices(inquiry: Inquiry, doubts: Sequence[Doubt]) -> list[EndingCount]:
+    """Return the failures that MQ may have avoided by choosing otherwise. Each has a doubt."""
+    if not of_kind(doubts, DoubtKind.UNKNOWN_CHOICE, DoubtKind.UNSTATED_HANDLES):
+        return []
+    return guessed_failures(inquiry.risks, inquiry.open_failures)
 
 
 def _in_repeated_hours(inquiry: Inquiry, doubts: Sequence[Doubt]) -> Iterator[EndingCount]:
