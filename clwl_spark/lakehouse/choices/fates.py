@@ -148,7 +148,8 @@ class Fates:
 
     def _under(self, name: str, trips: Collection[Trip], *, is_queued: bool) -> dict[Trip, Fate]:
         """Return the fates of some trips under one snapshot, before any wait has ended."""
-        stand_in = self._history.paths.stand_in
+        name = self._history.original(name)
+        stand_in = self._history.stand_in
         fates = {
             trip: known.fate
             for trip in trips

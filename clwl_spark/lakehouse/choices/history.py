@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
+from functools import cached_property
 from itertools import pairwise
 from typing import Final
 
@@ -12,12 +13,12 @@ from clwl_spark.mq.vocabulary import DEFAULT_STATUS, TIER_OF_WAITING
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import PutPlan, replan_with_statuses, surviving
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
+from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths, Subject
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot, is_in
-from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
+from clwl_spark.snapshots.table_source import TableSource, column_tuples
+from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, LAST
 
@@ -45,6 +46,7 @@ class History:
     """A lake's valid snapshots, with the microseconds in which each is in force."""
 
     def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
+        self._source = source
         self.paths = SnapshotPaths(source, rule_set)
         refs = snapshot_catalog(source).refs
         bounds = pairwise([*(ref.valid_from for ref in refs), LAST])
@@ -53,6 +55,32 @@ class History:
             for ref, (start, end) in zip(refs, bounds, strict=True)
             if start < end
         }
+
+    @cached_property
+    def _first_equal(self) -> dict[str, str]:
+        """The first of each series of snapshots that were built from equal tables.
+
+        Each hour's poll of a status table is a snapshot, and planning them all would be slow.
+        """
+        names = [c.SNAPSHOT_ID, c.TABLE, "digest", "absence"]
+        captures = defaultdict(set)
+        for name, *capture in column_tuples(
+            self._source.in_memory(TABLE_CAPTURES.name, names=names), *names
+        ):
+            captures[name].add(tuple(capture))
+        first: dict[str, str] = {}
+        for earlier, later in pairwise(self.periods):
+            if captures[later] and captures[later] == captures[earlier]:
+                first[later] = first.get(earlier, earlier)
+        return first
+
+    def original(self, name: str) -> str:
+        """Return the first snapshot that has the same rows as one and all those in between."""
+        return self._first_equal.get(name, name)
+
+    def stand_in(self, name: str, subjects: tuple[Subject, ...]) -> str:
+        """Return one snapshot for those with equal definitions and some equal channel statuses."""
+        return self.original(self.paths.stand_in(name, subjects))
 
     def during(self, since: int, until: int) -> list[str]:
         """List the snapshots that are in force at some time from `since` up to `until`."""
@@ -65,9 +93,7 @@ class History:
     def plans(self, name: str, places: Collection[Put]) -> dict[Put, PutPlan]:
         """Return the plans of some puts under the snapshot `name`."""
         # Most steps of a timeline leave a sender's channels as they were in an earlier one.
-        by_stand_in = group_by(
-            places, lambda place: self.paths.stand_in(name, ((c.QMGR, place.qmgr),))
-        )
+        by_stand_in = group_by(places, lambda place: self.stand_in(name, ((c.QMGR, place.qmgr),)))
         plans: dict[Put, PutPlan] = {}
         for stand_in, own in by_stand_in.items():
             planned = self.paths(stand_in).plans_of([place.request(stand_in) for place in own])
@@ -108,7 +134,11 @@ class History:
         self, lake: Lake, names: set[str], since: int, until: int
     ) -> set[str]:
         """Return the names that lose an instance, its target or its CLUSRCVR during a period."""
-        heads = list(dict.fromkeys(self.paths.heads[name] for name in self.during(since, until)))
+        heads = list(
+            dict.fromkeys(
+                self.original(self.paths.heads[name]) for name in self.during(since, until)
+            )
+        )
         if len(heads) <= 1:  # This saves reading it.
             return set()
         source = ReadAhead.over(lake, heads)  # A week of hourly statuses is 168 snapshots.

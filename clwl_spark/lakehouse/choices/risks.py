@@ -143,7 +143,7 @@ def _without_harmless_lengths(
     """Treat the lengths below every MAXMSGL as unknown, so that fewer routes need to be tried."""
     if not any(kind.longest for own in kinds.values() for kind in own):
         return kinds
-    heads = sorted({history.paths.heads[use.snapshot_id] for use in uses})
+    heads = sorted({history.original(history.paths.heads[use.snapshot_id]) for use in uses})
     harmless = min(HopReader(lake, history.paths).length_limits(heads), default=0)
     return {
         target: [kind._replace(longest=0) if kind.longest <= harmless else kind for kind in own]

@@ -5,6 +5,8 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.errors import GateError, LakeStateError, UsageError
+from clwl_spark.lakehouse.choices.history import History
+from clwl_spark.routing.planning.plans import RuleSet
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -214,6 +216,16 @@ def test_a_handle_keeps_the_earlier_target_of_its_alias(spark, tmp_path):
     with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
         assert not daily(lake, tables, puts(open_id=1)).to_json()["failures"]
         assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "ORDERS"): 76}
+
+
+def test_equal_polls_are_planned_once_and_hide_no_outage(spark, tmp_path):
+    hours = [f"2026-12-07T{hour:02}:00:00Z" for hour in range(7, 13)]
+    tables = history(*(estate(at, ["APP"], down=["APP"] * (at >= FAILURE)) for at in hours))
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        daily(lake, tables, puts(count=60, open_id=1))
+        assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "ORDERS"): 36}
+        snapshots = History(lake.tables, RuleSet())
+        assert len(set(map(snapshots.original, snapshots.periods))) == 2
 
 
 def test_an_accepted_fault_raises_no_doubt_about_the_handle(spark, tmp_path):
