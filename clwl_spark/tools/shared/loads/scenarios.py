@@ -246,8 +246,8 @@ class Loads:
         rounded = self._rounding(nodes, 1) if rounds else []
         if round((ceiling + sum(gain for _, gain in rounded)).max()) <= limit:
             return None
-        by_rounding = self._unbound_total(rounded)
         by_order = self._turns.rise(stakes)
+        by_rounding = self._beyond_order(rounded, stakes, by_order)
         by_bindings, reasons = self._bindings.shift(nodes)
         most = expected + by_order + by_bindings + by_rounding
         hour = most.argmax()
@@ -266,7 +266,7 @@ class Loads:
         losses = {put: Stake(-stake.parts, stake.shares) for put, stake in stakes.items()}
         by_order = self._turns.rise(losses)
         by_bindings, reasons = self._bindings.downward.shift(nodes)
-        by_rounding = self._unbound_total(self._rounding(nodes, -1))
+        by_rounding = self._beyond_order(self._rounding(nodes, -1), stakes, by_order)
         least = self._flows.circuit.messages[nodes].sum(axis=0) - by_order - by_bindings
         least -= by_rounding
         hour = least.argmax()
@@ -293,6 +293,17 @@ class Loads:
             expected = np.sum([flows.messages_at(put) * flows.route_shares(put) for put in puts], 0)
             rounded.append((puts, rounding_gain(expected.round(_DIGITS), sign * parts)))
         return rounded
+
+    def _beyond_order(
+        self,
+        rounded: Sequence[tuple[list[Put], ByHour]],
+        in_turn: Collection[Put],
+        by_order: ByHour,
+    ) -> ByHour:
+        """Return what rounding adds to `by_order`, whose trials count whole messages already."""
+        tried = (each for each in rounded if any(put in in_turn for put in each[0]))
+        counted = np.minimum(self._unbound_total(tried), by_order.clip(min=0))
+        return np.asarray(self._unbound_total(rounded) - counted)
 
     def _unbound_total(self, rounded: Iterable[tuple[list[Put], ByHour]]) -> ByHour:
         """Add up the results of `_rounding`. What bindings can move includes their rounding."""
