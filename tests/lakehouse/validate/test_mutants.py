@@ -42,7 +42,8 @@ def _failing(gate, *changes):
 
 def test_every_gate_has_a_mutant():
     assert set(GATES.ids) == set(MUTANTS | ON_PATHS)
-    assert set(GATES.only_lint().ids) == set(LINT | ON_PATHS)
+    outside = ("queue-outside-its-cluster", "topic-outside-its-cluster")
+    assert set(GATES.only_lint().ids) == {*LINT, *ON_PATHS, *outside}
     assert len(LINT) >= 30
 
 

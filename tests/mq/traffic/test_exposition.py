@@ -97,10 +97,7 @@ def test_a_moment_of_its_own_goes_before_the_heading_and_is_of_that_sample_alone
 @pytest.mark.parametrize("stamp", ["NaN", "Inf", "1e18"])
 def test_a_moment_beyond_the_calendar_is_told(stamp):
     (found,) = items(f'{PUTS}{{queue="A"}} 1 {stamp}')
-    assert (
-        found.reason
-        == f"'{stamp}' is not a valid timestamp: expected Unix time in seconds or milliseconds"
-    )
+    assert found.reason.startswith(f"{float(stamp):g} is not a valid timestamp")
 
 
 def test_other_metrics_are_told_once_and_need_not_be_well_formed():

@@ -148,7 +148,7 @@ def test_only_a_sum_of_deltas_is_a_count_by_itself(form, temporality, table):
         ),
         (
             point(),
-            "None is not a valid count or status: the metric must be a whole number, 0 or more",
+            "'None' is not a valid count or status: the metric must be a whole number, 0 or more",
         ),
         (point({"queue": ""}, asInt=1), "the metric sample has no queue label, which is required"),
     ],
