@@ -7,6 +7,7 @@ lake, and a reader fails. Read `runner.py` first.
 - `upgrade`: what a step works with, and how it rewrites rows.
 - `replaced`: the tables that a migration has replaced, which `clwl maintain` removes.
 - `format_11`: the steps from any of the formats 1 to 10, which stored no number.
+- `format_12`: the steps from format 11.
 
 To add a step, write a function that takes an `Upgrade`, and list it in its migration's `STEPS`. A
 killed migration starts again from its first step, so a step must select only what it has not done.

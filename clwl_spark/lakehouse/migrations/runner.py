@@ -21,7 +21,10 @@ from clwl_spark.tables import DELTA_TABLES, INTERNAL, LEDGER, LOADS, SNAPSHOTS
 from clwl_spark.tables.ledger import NEEDS_LEDGER
 from clwl_spark.tables.loading import LOAD_ID
 
-MIGRATIONS: Final = {11: "clwl_spark.lakehouse.migrations.format_11.steps"}
+MIGRATIONS: Final = {
+    11: "clwl_spark.lakehouse.migrations.format_11.steps",
+    12: "clwl_spark.lakehouse.migrations.format_12.steps",
+}
 """The module with the `STEPS` that lead to each format. Most commands never have to import one."""
 
 

@@ -4,7 +4,7 @@ from typing import Final
 
 from clwl_spark.tables import LOADS, RUNS, SNAPSHOTS
 
-FORMAT: Final = 11
+FORMAT: Final = 12
 """The format of the lakes that this release reads and writes."""
 FORMAT_PROPERTY: Final = "format"
 HISTORY: Final = (SNAPSHOTS, LOADS, RUNS)

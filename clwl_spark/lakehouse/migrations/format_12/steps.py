@@ -1,0 +1,15 @@
+"""The steps of the migration to format 12, in order."""
+
+from typing import Final
+
+from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
+from clwl_spark.lakehouse.migrations.upgrade import Upgrade
+
+
+def add_columns(upgrade: Upgrade) -> None:
+    """Give the existing tables the current columns and CHECK constraints."""
+    gaps = upgrade_tables(upgrade.lake, dry_run=False)
+    upgrade.tables += [gap for gap in gaps if gap.columns or gap.checks]
+
+
+STEPS: Final = (add_columns,)
