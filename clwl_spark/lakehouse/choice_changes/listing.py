@@ -10,9 +10,12 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Final
+from zoneinfo import ZoneInfo
 
 from clwl_spark.lakehouse.choice_changes.edits import Edit, Subject, find_edits
 from clwl_spark.lakehouse.choice_changes.effects import Effect, can_affect, effects_of
+from clwl_spark.lakehouse.findings.causes import Cause, channel_cause, times_text
+from clwl_spark.lakehouse.findings.model import ChangedObject
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.views.choices import stored_paths
@@ -110,6 +113,23 @@ class ChoiceChange:
         gained = join_names(host or "no host" for host in self.gained)
         moved = f"{counted(self.messages, 'message')} for {queues} from {lost} to {gained}"
         return f"{self.text} {times}. It moved {moved}."
+
+    def as_cause(self, zone: ZoneInfo) -> Cause:
+        """Return the change as the cause of a finding, with its times on the clocks of a zone."""
+        changed = ChangedObject(self.qmgr, self.object, self.old, self.new)
+        end = self.until if self.is_undone else None
+        times = times_text(self.at, end, zone)
+        if self.table == CHANNEL_STATUS.name and not self.is_recovery:
+            is_retrying = "RETRYING" in self.new
+            host = self.lost[0] if is_retrying and len(self.lost) == 1 else ""
+            episode, state = channel_cause(self.name, self.qmgr, host)
+            return Cause(episode, f"{state} {times}", changed)
+        if self.column == c.SUSPENDED:
+            verb = "resumed" if self.is_recovery else "suspended"
+            return Cause(f"{verb}:{self.qmgr}", f"{self.qmgr} was {verb} {times}", changed)
+        episode = f"{self.attribute.lower()}:{self.name}@{self.qmgr}"
+        clause = f"{self.object} on {self.qmgr} had {self.new} instead of {self.old} {times}"
+        return Cause(episode, clause, changed)
 
     def to_json(self) -> Row:
         """Return the change, with its times in ISO 8601."""

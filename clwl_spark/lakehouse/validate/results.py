@@ -9,6 +9,7 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
+from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Assessment
@@ -56,6 +57,7 @@ class GateFinding:
         error: why the gate could not be evaluated; blank = it was.
         assessment: for an assertion that does not pass, whether that is harm or unknown, and why.
         is_unproven: the assertion was evaluated in full, and holds under some readings.
+        findings: an assertion's breaches. They are published instead of one finding for the gate.
     """
 
     failing: int
@@ -64,6 +66,7 @@ class GateFinding:
     error: str = ""
     assessment: Assessment | None = None
     is_unproven: bool = False
+    findings: tuple[PeriodFinding, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
