@@ -167,7 +167,7 @@ def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
     """
     options = []
     for host, (target, channel_count) in enumerate(zip(targets, channels, strict=True)):
-        for weight in _distinct_weights():
+        for weight in distinct_weights():
             ratio = Fraction(channel_count, (LARGEST_STEP // weight) * target)
             options.append(_WeightOption(ratio, abs(weight - DEFAULT_WEIGHT), weight, host))
     if not options:
@@ -188,7 +188,7 @@ def nearest_weights(targets: Sequence[int], channels: Sequence[int]) -> Weights:
     return Weights(weights, error)
 
 
-def _distinct_weights() -> list[int]:
+def distinct_weights() -> list[int]:
     """Return one CLWLWGHT for each distinct value of 1000 div CLWLWGHT: the one nearest to 50."""
     by_step: dict[int, int] = {}
     for weight in range(1, MAX_WEIGHT + 1):

@@ -2,12 +2,12 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from itertools import groupby
 from pathlib import PurePath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree as ET
 
 from clwl_spark.cli.base.exit_codes import BAD_INPUT
@@ -15,7 +15,7 @@ from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import json_list
 from clwl_spark.tables.timestamps import format_timestamp
-from clwl_spark.tools.assertions.model import Assertion, statement_text
+from clwl_spark.tools.assertions.model import Assertion, CaseClauses, statement_text
 
 
 class AssertionVerdict(StrEnum):
@@ -42,6 +42,20 @@ class CaseResult:
     found: str
 
 
+class CaseFigure(NamedTuple):
+    """The share or load of one host or channel in one case.
+
+    Attributes:
+        least, most: the extremes that the check found, among the readings that the input allows.
+    """
+
+    case: CaseClauses
+    name: str
+    expected: float
+    least: float
+    most: float
+
+
 @dataclass(frozen=True, slots=True)
 class AssertionResult:
     """The verdict on one assertion.
@@ -51,6 +65,8 @@ class AssertionResult:
         worst: the case that fails by most, or is nearest to failing; None after an error.
         failing: the cases in which it does not hold, the worst first.
         violation: how far the worst case misses the target.
+        figures: all that were measured for a share or a load of some traffic.
+        lacks_traffic: the error is that there are neither messages nor stated puts.
     """
 
     assertion: Assertion
@@ -60,6 +76,8 @@ class AssertionResult:
     failing: tuple[CaseResult, ...] = ()
     error: str = ""
     violation: float = 0.0
+    figures: Sequence[CaseFigure] = field(default=(), compare=False, repr=False)
+    lacks_traffic: bool = False
 
     @property
     def said(self) -> str:

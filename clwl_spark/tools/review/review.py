@@ -480,6 +480,9 @@ def _failing_assertions(effect: Effect, check: _AssertionCheck) -> Iterator[Find
         if new.verdict == AssertionVerdict.PASSED:
             continue
         verdict, state = _assertion_verdict(old, new)
+        if new.lacks_traffic and not effect.rows:
+            # No path changes, even in a failure, so any traffic gives the same loads as before.
+            verdict, state = Verdict.OK, "is not affected by the change, and was not evaluated"
         rule = new.assertion
         cause = Cause("", rule.name, rule.file, rule.line)
         yield change_finding(

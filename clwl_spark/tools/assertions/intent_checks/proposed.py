@@ -86,6 +86,7 @@ from clwl_spark.tools.assertions.results import (
     AssertionReport,
     AssertionResult,
     AssertionVerdict,
+    CaseFigure,
     CaseResult,
 )
 from clwl_spark.tools.shared.loads.handles import Handles
@@ -111,12 +112,18 @@ class _Measured(NamedTuple):
         values: the expected value, and then the extremes that the readings allow.
         figure: the readings; None if there is only one.
         is_unproven: a standby may or may not get messages.
+        name: of a share's target, or of a limit's host or channel.
     """
 
     case: CaseClauses
     values: Sequence[Measurement]
     figure: Figure | None = None
     is_unproven: bool = False
+    name: str = ""
+
+
+class _NoTrafficError(NotEvaluatedError):
+    """A load was asked for, with neither messages nor stated puts."""
 
 
 def check_assertions(  # noqa: PLR0913
@@ -128,6 +135,7 @@ def check_assertions(  # noqa: PLR0913
     puts: Sequence[PutVolume] = (),
     standbys: Standbys | None = None,
     may_be_idle: bool = False,
+    traffic: HourlyPuts | None = None,
 ) -> AssertionReport:
     """Check assertions of every kind, in order.
 
@@ -136,6 +144,7 @@ def check_assertions(  # noqa: PLR0913
         context: its period supplies the traffic, unless there are `puts`.
         standbys: all that are declared, if `assertions` are only some of the user's.
         may_be_idle: a period without messages has the load 0, instead of an unknown one.
+        traffic: what `hourly_puts` has returned already for `context` and `puts`.
     """
     started = time.monotonic()
     answers = SnapshotAnswers(paths.network, paths.rule_set)
@@ -146,6 +155,8 @@ def check_assertions(  # noqa: PLR0913
         results = {result.assertion: result for result in report.results}
 
     def read_traffic() -> HourlyPuts | None:
+        if traffic:
+            return traffic
         idle = HourlyPuts([], {}) if may_be_idle else None
         return hourly_puts(context.lake, paths, puts, context.settings.null_open_id) or idle
 
@@ -229,15 +240,25 @@ class _TrafficCheck:
                 measured = self._shares(fact, cases)
             requirement = required_value(statement)
             outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
+            figures = []
             for found in measured:
                 outcomes[found.case].append(_outcome(found, requirement))
+                values = [each.value for each in found.values if each.value is not None]
+                if found.name:
+                    extent = (min(values), max(values))
+                    figures.append(CaseFigure(found.case, found.name, values[0], *extent))
         except (NotEvaluatedError, UnknownQueueManagerError) as error:
-            return AssertionResult(assertion, AssertionVerdict.ERROR, error=str(error))
+            return AssertionResult(
+                assertion,
+                AssertionVerdict.ERROR,
+                error=str(error),
+                lacks_traffic=isinstance(error, _NoTrafficError),
+            )
         if not outcomes:
             why = "no queue manager that is up can put to it"
             return AssertionResult(assertion, AssertionVerdict.ERROR, error=why)
         worst_of_each = [min(of_case, key=worst_first) for of_case in outcomes.values()]
-        return result_of_cases(assertion, worst_of_each)
+        return replace(result_of_cases(assertion, worst_of_each), figures=figures)
 
     def _shares(
         self, fact: ShareFact | StandbyFact, cases: Sequence[CaseClauses]
@@ -249,7 +270,10 @@ class _TrafficCheck:
         else:
             targets = self._targets.of_standby(fact, self._standbys)
         queues = {target.queue for target in targets}
-        mixes = {queue: self._mixes_for(queue, fact) for queue in queues}
+        mixes = {
+            queue: mixes_for(self._paths, self._traffic, queue, fact, self._targets.hosts[queue])
+            for queue in queues
+        }
         puts = {put for mix in chain.from_iterable(mixes.values()) for put in mix}
         outages = {case: outage_case(case) for case in cases}
         during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
@@ -302,40 +326,13 @@ class _TrafficCheck:
                 text += f", but that is not certain: {reason}"
         return _Measured(case, [Measurement(-share, text)], is_unproven=is_unproven)
 
-    def _mixes_for(self, queue: str, fact: ShareFact | StandbyFact) -> list[_Mix]:
-        """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
-        sender = object_qmgr = ""
-        if isinstance(fact, ShareFact):
-            sender = fact.request.sender
-            object_qmgr = fact.request.object_qmgr
-        traffic = {
-            put: float(by_hour.sum())
-            for put, by_hour in (self._traffic.messages if self._traffic else {}).items()
-            if matches(sender, put.qmgr)
-            and matches(object_qmgr, put.object_qmgr)
-            and (put.object_name == queue or is_for_queue(self._paths.flow(put), queue))
-        }
-        if traffic:
-            return [traffic]
-
-        senders = sorted(qmgr for qmgr in self._paths.network.defined if matches(sender, qmgr))
-        flows = self._paths.flows([Put(qmgr, queue, object_qmgr) for qmgr in senders])
-        possible = [
-            put
-            for put, flow in flows.items()
-            if any(ending.disposition != Disposition.REFUSED for ending in flow.endings)
-        ]
-        # A host usually keeps its own puts, which says nothing about the balance.
-        remote = [put for put in possible if put.qmgr not in self._targets.hosts[queue]]
-        return [{put: 1.0} for put in remote or possible]
-
     def _loads(
         self, statement: Statement, fact: LoadFact, cases: Sequence[CaseClauses]
     ) -> Iterator[_Measured]:
         self._targets.check_load(fact)
         traffic = self._traffic
         if traffic is None:
-            raise NotEvaluatedError(
+            raise _NoTrafficError(
                 "a load needs traffic. Load messages into the lake, or state an hour's puts with "
                 "--put QM:QUEUE=COUNT"
             )
@@ -354,7 +351,7 @@ class _TrafficCheck:
             unproven_hours = set()
             for name, keys in loaded_groups(fact, loads).items():
                 values, figure = self._possible_loads(fact, name, loads, keys)
-                yield _Measured(case, values, figure)
+                yield _Measured(case, values, figure, name=name)
                 verdict = figure.verdict(required)
                 is_broken |= verdict == Verdict.HARM
                 if verdict == Verdict.UNKNOWN:
@@ -414,6 +411,40 @@ class _TrafficCheck:
             reason = (why_less if messages > fact.most else "") or reason
         extent = Extent(min(least, most) - messages, most - messages)
         return values, Figure(messages, [Swing(extent, reason)])
+
+
+def mixes_for(
+    paths: Paths,
+    traffic: HourlyPuts | None,
+    queue: str,
+    fact: ShareFact | StandbyFact,
+    hosts: Collection[str],
+) -> list[_Mix]:
+    """Return a queue's traffic as one mix. Without any, each possible sender is its own."""
+    sender = object_qmgr = ""
+    if isinstance(fact, ShareFact):
+        sender = fact.request.sender
+        object_qmgr = fact.request.object_qmgr
+    mix = {
+        put: float(by_hour.sum())
+        for put, by_hour in (traffic.messages if traffic else {}).items()
+        if matches(sender, put.qmgr)
+        and matches(object_qmgr, put.object_qmgr)
+        and (put.object_name == queue or is_for_queue(paths.flow(put), queue))
+    }
+    if mix:
+        return [mix]
+
+    senders = sorted(qmgr for qmgr in paths.network.defined if matches(sender, qmgr))
+    flows = paths.flows([Put(qmgr, queue, object_qmgr) for qmgr in senders])
+    possible = [
+        put
+        for put, flow in flows.items()
+        if any(ending.disposition != Disposition.REFUSED for ending in flow.endings)
+    ]
+    # A host usually keeps its own puts, which says nothing about the balance.
+    remote = [put for put in possible if put.qmgr not in hosts]
+    return [{put: 1.0} for put in remote or possible]
 
 
 def _outcome(found: _Measured, required: Requirement) -> CaseOutcome:
@@ -492,7 +523,7 @@ def _possible_shares(
     for extreme in reversed(figure.extent) if figure.reason else ():
         text = f"{name} can be {precise_percent(extreme)}: {figure.reason}"
         values.append(Measurement(extreme, text))
-    return _Measured(case, values, figure)
+    return _Measured(case, values, figure, name=target.text)
 
 
 def _shifts(

@@ -330,6 +330,17 @@ class Loads:
         put = _place_for(put)
         return float(self._flows.messages_at(put).sum()) if put in self._flows.places else 0.0
 
+    def place(self, put: Put) -> "Place | None":
+        """Return what a put does with its messages; None if none of the traffic can make it."""
+        return self._flows.places.get(_place_for(put))
+
+    def competing_turns(self, put: Put) -> float:
+        """Return the turns that a message of a place takes from puts with other routes."""
+        put = _place_for(put)
+        if put not in self._flows.sampled:
+            return 0.0
+        return float(self._flows.turns_at(put).sum()) / (self.messages_at(put) or 1)
+
     def takes_turns(self, put: Put) -> bool:
         """Return whether other puts take turns on a place's channels."""
         return self._turns.rotation_of(_place_for(put)) is not None
@@ -390,7 +401,7 @@ def loads_during(
         yield case, Loads(traffic.hours, flows, estimates, bindings, _Turns(flows, orders))
 
 
-class _Place(NamedTuple):
+class Place(NamedTuple):
     """What a put does with its messages.
 
     Attributes:
@@ -430,7 +441,7 @@ def _place_for(put: Put) -> Put:
     return replace(put, persistence=Persistence.UNKNOWN) if is_plain else put
 
 
-def _place_of(flow_hop: FlowHop, *, is_reached_by_channel: bool) -> _Place:
+def _place_of(flow_hop: FlowHop, *, is_reached_by_channel: bool) -> Place:
     moves: list[tuple[ChannelKey | None, Put | Loaded, float]] = []
     shares: dict[ChannelKey, float] = {}
     carried = set()
@@ -456,7 +467,7 @@ def _place_of(flow_hop: FlowHop, *, is_reached_by_channel: bool) -> _Place:
     is_bound = keeps_its_choice(flow_hop.hop, is_by_channel=is_reached_by_channel)
     is_one_handle = is_bound and (is_reached_by_channel or flow_hop.hop.place.via == Via.CLUSTER)
     routes = () if is_one_handle else routes_in_rotation(flow_hop.hop)
-    return _Place(moves, routes, shares, flow_hop.hop, is_bound)
+    return Place(moves, routes, shares, flow_hop.hop, is_bound)
 
 
 class _Flows:
@@ -482,7 +493,7 @@ class _Flows:
 
         self.nodes = _Nodes()
         self.circuit = Circuit(len(traffic.hours))
-        self.places: dict[Put, _Place] = {}
+        self.places: dict[Put, Place] = {}
         self.sampled: dict[Put, Mapping[ChannelKey, ByHour]] = {}
         self._estimates = np.zeros(0, np.uint8)
         self.sample_sizes: dict[Put, int] = {}
@@ -634,7 +645,7 @@ class _Flows:
         """Return the shares of a rotation's puts, by channel. Equal inputs give the same object."""
         puts = sorted(rotation.routes)
         routes = [rotation.routes[put] for put in puts]
-        messages = [self._turns_at(put) for put in puts]
+        messages = [self.turns_at(put) for put in puts]
         self.sample_sizes.update(zip(puts, sample_of(messages).sum(axis=1).tolist(), strict=True))
 
         def sample() -> dict[Put, Mapping[ChannelKey, ByHour]]:
@@ -646,7 +657,7 @@ class _Flows:
 
         return self._samples.get((*puts, *routes, np.array(messages).tobytes()), sample)
 
-    def _turns_at(self, put: Put) -> ByHour:
+    def turns_at(self, put: Put) -> ByHour:
         place = self.places[put]
         if place.is_bound and self.handles:
             return (self.own_messages(put) * self.handles.choosing(place.hop)).round(_DIGITS) + 0.0

@@ -290,6 +290,23 @@ def test_a_review_fails_if_a_change_overloads_a_host_or_does_so_more(
     assert lake.review(script=script, assertions=file).verdict == verdict
 
 
+@pytest.mark.parametrize(("change", "code"), [("DESCR('live')", 0), ("CLWLWGHT(52)", 1)])
+def test_a_review_needs_traffic_for_a_limit_only_if_a_path_changes(tmp_path, change, code):
+    for folder, attribute in (("before", ""), ("after", change)):
+        (tmp_path / folder).mkdir()
+        for host in ("APP", "LIVE1", "LIVE2"):
+            own = attribute if host == "LIVE1" else ""
+            lines = [
+                "ALTER QMGR REPOS(PAY)",
+                f"DEFINE CHANNEL({host}) CHLTYPE(CLUSRCVR) CONNAME({host}) CLUSTER(PAY) {own}",
+                "" if host == "APP" else "DEFINE QLOCAL(IN) CLUSTER(PAY) DEFBIND(NOTFIXED)",
+            ]
+            (tmp_path / folder / f"{host}.mqsc").write_text("\n".join(lines))
+    file = write_file(tmp_path, ["load(IN on LIVE*) <= 300 per hour"])
+    arguments = ["review", tmp_path / "before", tmp_path / "after", "--assertions", file]
+    assert main(list(map(str, arguments))) == code
+
+
 def test_a_share_fails_if_a_change_makes_a_gateway_bind_to_one_host(lake, tmp_path):
     file = write_file(tmp_path, ["share(GATE.IN to GATE.LIVE1) between 45% and 55%"])
     changes = [
