@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.coverage.feeds import is_stated_quiet
+from clwl_spark.lakehouse.coverage.feeds import may_be_empty
 from clwl_spark.lakehouse.coverage.schedules import store_schedule
 from clwl_spark.lakehouse.job.alert import alert_of_error, alert_of_job
 from clwl_spark.lakehouse.job.choice_changes import choice_changes_of_job
@@ -140,7 +140,8 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         if problems is None and changes.since and summary.has_problems:
             problems = count_problems(current.lake, changes)
     delivery = result.load.summary.feed if result.load else None
-    is_quiet = delivery and not delivery.puts and is_stated_quiet(context, delivery.period.times)
+    empty = delivery.period if delivery and not delivery.puts else None
+    is_quiet = empty and may_be_empty(context, empty.feed, empty.times)
     is_quiet = is_quiet or (judged.newer and judged.newer.is_quiet)
     result = replace(
         result,

@@ -10,7 +10,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import accumulate, chain, groupby, pairwise
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -43,7 +42,6 @@ _Spelling = str | datetime | None
 """A value of a time column. Several can stand for the same time."""
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 _UNCERTAIN: Final = " uncertain "
-_UNCONFIRMED: Final = " unconfirmed "
 _DLT_END: Final = "_dlt_valid_to"
 _CLOCK_ERROR: Final = timedelta(minutes=30)
 _FAR: Final = timedelta(days=3653)
@@ -173,21 +171,19 @@ class TableHistory:
         ]
         return sorted(versions, key=lambda version: version.start)
 
-    def unconfirmed_since(self) -> datetime | None:
-        """Return the start of the oldest current row, unless the history records deletions.
+    def may_lack_deletions(self) -> bool:
+        """Return whether nothing shows that a history of versions records deletions.
 
         By default, dbt and SQLMesh leave a deleted object's row current, while dlt ends it. So an
         end column proves nothing until some object's last row has ended.
         """
         labels = self._table.labels
         if not self.has_ends or IS_DELETED in labels or labels[VALID_TO].lower() == _DLT_END:
-            return None
+            return False
         names = other_than(self._table.table.keys[1:], c.CLUSTER)
         objects = group_by(self.versions(), lambda version: tuple(map(version.row.get, names)))
-        lasts = [max(versions, key=attrgetter("end")) for versions in objects.values()]
-        if any(version.end != _NEVER for version in lasts):
-            return None
-        return min((version.start for version in lasts), default=None)
+        ends = {max(version.end for version in versions) for versions in objects.values()}
+        return ends == {_NEVER}
 
     def fingerprints(self) -> dict[datetime, str]:
         """Return a hash of each time's rows as the user wrote them, whatever their order.
@@ -360,16 +356,6 @@ def uncertain_period(fingerprint: str) -> tuple[datetime, datetime | None] | Non
     if not since:
         return None
     return datetime.fromisoformat(since), datetime.fromisoformat(until) if until else None
-
-
-def with_unconfirmed_since(fingerprint: str, since: datetime | None) -> str:
-    """Record in a fingerprint from when its table's rows may be of deleted objects."""
-    return f"{since}{_UNCONFIRMED}{fingerprint}" if since else fingerprint
-
-
-def read_unconfirmed_since(fingerprint: str) -> datetime | None:
-    since, is_marked, _ = fingerprint.partition(_UNCONFIRMED)
-    return datetime.fromisoformat(since) if is_marked else None
 
 
 def _time_columns(table: UserTable) -> list[str]:

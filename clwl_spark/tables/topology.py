@@ -312,7 +312,7 @@ TABLE_CAPTURES: Final = Table(
         Column(
             "absence",
             "string",
-            "What it means that a queue manager has no rows: UNKNOWN, DELETED or NO_TROUBLE",
+            "What a queue manager without rows means: UNKNOWN, DELETED, NO_TROUBLE or UNCHANGED",
             optional=True,
         ),
     ),

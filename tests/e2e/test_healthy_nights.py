@@ -28,9 +28,8 @@ NEW_HOST_DAY = 17
     ids=["dumps and scrapes, no job at weekends", "tables, few puts and no export at weekends"],
 )
 def test_thirty_healthy_nights_raise_no_doubt(spark, tmp_path, site, closes_at_weekends):
-    settings = {"volume_quiet_days": ["Saturday", "Sunday"] * closes_at_weekends}
     alarms = {}
-    with cw.lake(tmp_path / "lake", spark=spark, create=True, settings=settings) as lake:
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
         for day in range(30):
             is_weekend = day_of(day).weekday() >= 5
             if is_weekend and closes_at_weekends:

@@ -1,52 +1,90 @@
 """What each feed covers: the periods that it has delivered whole.
 
 A *gap* is a time between a feed's periods that was never delivered. An *empty day* was delivered
-without a put. Each is a hole, unless the user has listed it in the setting `volume_quiet_days`, has
-unloaded it, or has let it expire. A period whose correction was killed is a hole too, but its doubt
-comes from `load_problems`.
+without a put. Each is a hole, unless no puts were expected, or the user has unloaded it or let it
+expire. A period whose correction was killed is a hole too, but its doubt comes from
+`load_problems`.
 
 No job has reported a gap, because its job never ran. So the feed's newest period needs it too, and
 every night fails until it is filled. An earlier period does not, so a backfill can take its days in
 any order.
 """
 
+from calendar import SATURDAY
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from itertools import chain
 from operator import itemgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
+from clwl_spark.lakehouse.coverage.rest_days import before_first_puts, rest_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.runs.staleness import expired_before
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.rows import Row, group_by
-from clwl_spark.settings import Settings
 from clwl_spark.tables import LOAD_PROBLEMS, LOADS, MESSAGES, loading
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.days import to_local
 from clwl_spark.tables.loading import FEED_LABEL, LoadProblem
-from clwl_spark.tables.timestamps import HOUR, format_timestamp, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import (
+    DAY,
+    HOUR,
+    format_timestamp,
+    from_epoch_micros,
+    to_epoch_micros,
+)
 from clwl_spark.time_options import TimeSpan, start_of_day
 
 _ONE_DAY: Final = timedelta(days=1)
 _SHORTEST_DAY: Final = 23 * HOUR
 _COMPARED_WEEKS: Final = 5 * 7 * 24 * HOUR
 """The check of volumes compares a day with its last four weeks."""
+_DAYS_OF_A_SCHEDULE: Final = 3
 _HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
+
+
+class _FeedTimes(NamedTuple):
+    """What a feed has delivered, among the times that have not expired.
+
+    Attributes:
+        gaps: the times that were not delivered, and are holes.
+        empty: the days that were delivered without a put, and are holes.
+        quiet: the days on which it need not have puts.
+        newest_start: that of its newest period; None if all were unloaded.
+    """
+
+    delivered: TimeRanges
+    gaps: TimeRanges
+    empty: TimeRanges
+    half_replaced: TimeRanges
+    quiet: TimeRanges
+    newest_start: datetime | None
 
 
 def feed_periods(context: Context) -> Iterator[SourcePeriod]:
     """Yield the covered periods and the holes of each feed."""
-    problems = context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, _HOLE_PROBLEMS).to_pylist()
-    kept = TimeRanges.during(TimeSpan(expired_before(context.lake)))
-    for feed, loads in feed_loads(context.lake).items():
-        own = [row for row in problems if row[loading.FILE] == FEED_LABEL + feed]
-        yield from _periods_of(with_stored_schedule(context, feed), feed, loads, own, kept)
+    for feed, times in _read_feed_times(context).items():
+        yield from _periods_of(feed, times, context.zone)
+
+
+def _read_feed_times(context: Context) -> dict[str, _FeedTimes]:
+    """Return the times of each feed, by the settings of its last job."""
+    lake = context.for_all_time().lake
+    problems = lake.in_memory(LOAD_PROBLEMS.name, c.KIND, _HOLE_PROBLEMS).to_pylist()
+    by_label = group_by(problems, itemgetter(loading.FILE))
+    kept = TimeRanges.during(TimeSpan(expired_before(lake)))
+    return {
+        feed: _feed_times(
+            with_stored_schedule(context, feed), loads, by_label.get(FEED_LABEL + feed, ()), kept
+        )
+        for feed, loads in feed_loads(lake).items()
+    }
 
 
 def feed_loads(lake: Lake) -> dict[str, list[Row]]:
@@ -59,48 +97,112 @@ def feed_loads(lake: Lake) -> dict[str, list[Row]]:
     return by_feed
 
 
-def _periods_of(
-    context: Context, feed: str, loads: Sequence[Row], problems: Sequence[Row], kept: TimeRanges
-) -> Iterator[SourcePeriod]:
-    """Yield one feed's periods within the `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
+def _feed_times(
+    context: Context, loads: Sequence[Row], problems: Sequence[Row], kept: TimeRanges
+) -> _FeedTimes:
+    """Divide one feed's `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
     zone = context.zone
     current = _not_unloaded(loads)
-    delivered = _times_of(load for load in current if load[c.LOADED_AT])
-    gaps = _unless_quiet(undelivered_times(loads) & kept, context.settings, zone)
+    delivered = _times_of(load for load in current if load[c.LOADED_AT]) & kept
+    gaps = undelivered_times(loads) & kept
     by_kind = group_by(problems, itemgetter(c.KIND))
-    empty = _empty_days(by_kind.get(LoadProblem.EMPTY, ()), context.settings, zone) & kept
-    half_replaced = _times_of(by_kind.get(LoadProblem.REPLACING, ())) & kept
+    empty_problems = by_kind.get(LoadProblem.EMPTY, ())
+    without_puts = _times_of(empty_problems) & kept
 
-    for since, until in _limits(delivered & kept & ~empty & ~half_replaced):
+    offset = _offset_of_days(current, zone)
+    idle = _shifted(gaps | without_puts, -offset)
+    busy_days = _days_in(_shifted(delivered & ~without_puts, -offset), zone)
+    skipped_days = _days_in(whole_days(_shifted(gaps, -offset), zone), zone)
+    quiet_days = set(filter(context.settings.is_quiet_day, _days_in(idle, zone)))
+    quiet_days |= rest_days(busy_days, _days_in(whole_days(idle, zone), zone))
+    quiet_days |= _first_weekend(busy_days, skipped_days)
+    quiet = times_of_days(quiet_days, zone)
+    quiet |= _shifted(quiet, offset)
+    empty = _empty_days(empty_problems, quiet, zone) & kept
+    allowed = _short_runs(empty, without_puts | (gaps & quiet), context.settings.max_empty_days)
+    return _FeedTimes(
+        delivered,
+        gaps=gaps & ~quiet,
+        empty=empty & ~allowed,
+        half_replaced=_times_of(by_kind.get(LoadProblem.REPLACING, ())) & kept,
+        quiet=quiet | allowed,
+        newest_start=max((load[loading.SINCE] for load in current), default=None),
+    )
+
+
+def _offset_of_days(loads: Sequence[Row], zone: tzinfo) -> int:
+    """Return how long after the nearest midnight a feed's days begin, such as six hours."""
+    days = (load for load in loads if _is_one_day(load[loading.UNTIL] - load[loading.SINCE]))
+    starts = [to_local(to_epoch_micros(load[loading.SINCE]), zone) for load in days]
+    return (max(starts, default=0) + DAY // 2) % DAY - DAY // 2
+
+
+def _is_one_day(length: timedelta) -> bool:
+    return abs(length - _ONE_DAY) <= timedelta(hours=1)
+
+
+def _shifted(times: TimeRanges, offset: int) -> TimeRanges:
+    return TimeRanges.of((start + offset, end + offset) for start, end in times.ranges)
+
+
+def _first_weekend(busy_days: set[date], skipped_days: set[date]) -> set[date]:
+    """Return the skipped Saturdays and Sundays of a feed that has had puts only on working days.
+
+    No job has passed them, so they need not recur first. Puts on the next weekend make them holes.
+    """
+    if len(busy_days) < _DAYS_OF_A_SCHEDULE:
+        return set()
+    candidates = before_first_puts(busy_days, skipped_days)
+    return {day for day in candidates if day.weekday() >= SATURDAY}
+
+
+def _short_runs(empty: TimeRanges, silent: TimeRanges, most_days: int) -> TimeRanges:
+    """Return the first `most_days` of the `empty` days in each unbroken `silent` time."""
+    if not (most_days and empty):
+        return NEVER
+    allowed = NEVER
+    for silence in silent.ranges:
+        days_left = most_days
+        for start, end in (empty & TimeRanges.of([silence])).ranges:
+            # A day has 23 or 25 hours when the clocks change.
+            days = round((end - start) / DAY)
+            allowed_end = end if days <= days_left else start + days_left * DAY
+            allowed |= TimeRanges.of([(start, allowed_end)])
+            days_left = max(days_left - days, 0)
+    return allowed
+
+
+def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePeriod]:
+    for since, until in _limits(times.delivered & ~times.empty & ~times.half_replaced):
         yield SourcePeriod(SourceKind.FEED, feed, since, until)
-    for since, until in _limits(half_replaced):
+    for since, until in _limits(times.half_replaced):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.REJECTED_RECORDS,
-            f"feed {feed} was interrupted while it replaced {period}",
+            f"feed {feed} was interrupted while it replaced {period_in_words(since, until, zone)}",
             f"Load it again with --feed {feed} --period {period}",
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
-    newest_start = max((load[loading.SINCE] for load in current), default=None)
-    for since, until in _limits(gaps):
+    for since, until in _limits(times.gaps):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.FEED_GAP,
-            f"feed {feed} was not delivered for {period}",
+            f"feed {feed} was not delivered for {period_in_words(since, until, zone)}",
             f"Load it with --feed {feed} --period {period}. If it has no puts on such days, list "
             "their dates or weekdays in the setting volume_quiet_days. To do without those puts, "
             f"run `clwl unload {feed}@{period}`",
             subject=feed,
-            needed_from=newest_start,
+            needed_from=times.newest_start,
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
-    for since, until in _limits(empty):
+    for since, until in _limits(times.empty):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.FEED_GAP,
-            f"feed {feed} has no puts for {period}",
+            f"feed {feed} has no puts for {period_in_words(since, until, zone)}",
             f"Check the export, and load it again with --feed {feed} --period {period}. If it has "
-            "no puts on such days, list their dates or weekdays in the setting volume_quiet_days",
+            "no puts on such days, list their dates or weekdays in the setting volume_quiet_days. "
+            "If any day can be empty, set max_empty_days to the most in a row",
             subject=f"{feed}@{period}",
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
@@ -129,7 +231,7 @@ def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
         has_feed = F.coalesce(F.col(loading.LOAD_ID).contains("@"), F.lit(False))
         if lake.read_times(MESSAGES.name, weeks).where(~has_feed).take(1):
             return set()
-    return {day for day in _days_in(days, zone) if times_of_days([day], zone) & days}
+    return _days_in(days, zone)
 
 
 def left_out_period(feed: str, since: datetime, until: datetime) -> Row:
@@ -151,27 +253,21 @@ def left_out_period(feed: str, since: datetime, until: datetime) -> Row:
     }
 
 
-def _empty_days(problems: Sequence[Row], settings: Settings, zone: tzinfo) -> TimeRanges:
-    """Return the days without puts that are not stated. A few empty hours are normal."""
+def _empty_days(problems: Sequence[Row], quiet: TimeRanges, zone: tzinfo) -> TimeRanges:
+    """Return the days without puts that are not `quiet`. A few empty hours are normal."""
     # A site can deliver days that do not start at the lake's midnight.
     long_ones = [
         (start, end)
         for problem in problems
-        for start, end in _unless_quiet(_times_of([problem]), settings, zone).ranges
+        for start, end in (_times_of([problem]) & ~quiet).ranges
         if end - start >= _SHORTEST_DAY
     ]
-    days = _unless_quiet(whole_days(_times_of(problems), zone), settings, zone)
-    return days | TimeRanges.of(long_ones)
+    return (whole_days(_times_of(problems), zone) & ~quiet) | TimeRanges.of(long_ones)
 
 
-def is_stated_quiet(context: Context, times: TimeRanges) -> bool:
-    """Return whether some times lie wholly on the days of `volume_quiet_days`."""
-    return not _unless_quiet(times, context.settings, context.zone)
-
-
-def _unless_quiet(times: TimeRanges, settings: Settings, zone: tzinfo) -> TimeRanges:
-    quiet = filter(settings.is_quiet_day, _days_in(times, zone))
-    return times & ~times_of_days(quiet, zone)
+def may_be_empty(context: Context, feed: str, times: TimeRanges) -> bool:
+    """Return whether a feed need not have puts at any of some times."""
+    return not times & ~_read_feed_times(context)[feed].quiet
 
 
 def whole_days(times: TimeRanges, zone: tzinfo) -> TimeRanges:
@@ -196,10 +292,24 @@ def period_text(since: datetime, until: datetime, zone: tzinfo) -> str:
     return str(first) if end - first == _ONE_DAY else f"{first}/{end}"
 
 
-def _days_in(times: TimeRanges, zone: tzinfo) -> Iterator[date]:
+def period_in_words(since: datetime, until: datetime, zone: tzinfo) -> str:
+    """Describe a period for a sentence. Unlike in --period, the last day is included."""
+    first, is_range, end = period_text(since, until, zone).partition("/")
+    if not is_range:
+        return first
+    if "T" in first:
+        return f"the time from {first} until {end}"
+    return f"the days from {first} through {date.fromisoformat(end) - _ONE_DAY}"
+
+
+def _days_in(times: TimeRanges, zone: tzinfo) -> set[date]:
+    """Return the days that some times touch."""
+    days: set[date] = set()
     for since, until in _limits(times):
-        first, last = (limit.astimezone(zone).toordinal() for limit in (since, until))
-        yield from map(date.fromordinal, range(first, last + 1))
+        first = since.astimezone(zone).toordinal()
+        last = (until - timedelta.resolution).astimezone(zone).toordinal()
+        days.update(map(date.fromordinal, range(first, last + 1)))
+    return days
 
 
 def _midnight(day: date, zone: tzinfo) -> int:

@@ -5,7 +5,6 @@ from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.definitions import definition_periods
-from clwl_spark.lakehouse.coverage.deletions import deletion_holes
 from clwl_spark.lakehouse.coverage.feeds import feed_periods
 from clwl_spark.lakehouse.coverage.periods import SourcePeriod, join_periods
 from clwl_spark.lakehouse.coverage.repeated_hours import repeated_hour_holes
@@ -20,7 +19,6 @@ DERIVERS: Final[tuple[Deriver, ...]] = (
     definition_periods,
     all_status_periods,
     repeated_hour_holes,
-    deletion_holes,
 )
 
 

@@ -24,6 +24,7 @@ class _Schedule(BaseModel):
     max_dump_lag: timedelta
     status_lists_only_trouble: bool
     volume_quiet_days: tuple[Annotated[date | str, Field(union_mode="left_to_right")], ...]
+    max_empty_days: int = 0
 
     @model_validator(mode="before")
     @classmethod

@@ -58,13 +58,10 @@ _REMEDY_OF_FILES: Final = (
     "normal, or you now save the status less often, state the longest pause in the setting "
     "max_status_age"
 )
-# With that setting, another sender's change would end an outage in a log of changes.
 _REMEDY_OF_HISTORIES: Final = (
     f"{_SUPPLY}. If such a pause is normal, state the longest one in the setting max_status_age. "
-    "If the table has a row only when a status changes, add a column with the time of "
-    "that channel's next row, and pass `--topology-map channel_status.valid_to=COLUMN`. If each "
-    "poll lists all channels in trouble and no others, add `--set status_lists_only_trouble=true` "
-    "to every job"
+    "If the table has a row only when a status changes, set status_lists_only_changes. If each "
+    "poll lists all channels in trouble and no others, set status_lists_only_trouble"
 )
 
 

@@ -47,7 +47,6 @@ from clwl_spark.snapshots.from_frames import in_snapshot
 from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.qmgr_rows import row_owners
 from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table
-from clwl_spark.snapshots.table_history import read_unconfirmed_since
 from clwl_spark.snapshots.table_values import complete_snapshot
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import CAPTURE_LOG, CAPTURE_TIMES, SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
@@ -174,13 +173,6 @@ def _log(state: State, origins: Mapping[TableCapture, str]) -> list[QmgrCapture]
         for qmgr in qmgrs:
             lost[qmgr] += [f"{capture.table}.{name}" for name in kept_columns(capture.parts[qmgr])]
     return with_gaps(log, lost)
-
-
-def unconfirmed_tables(lake: Lake, snapshot_ids: Sequence[str]) -> list[tuple[str, datetime]]:
-    """Return some snapshots' tables that may lack deletions, and since when they may."""
-    rows = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, snapshot_ids).to_pylist()
-    marked = ((row[c.TABLE], read_unconfirmed_since(row["fingerprint"] or "")) for row in rows)
-    return [(table, since) for table, since in marked if since]
 
 
 class StoredTables:

@@ -48,6 +48,7 @@ class Absence(StrEnum):
     UNKNOWN = "UNKNOWN"
     DELETED = "DELETED"
     NO_TROUBLE = "NO_TROUBLE"
+    UNCHANGED = "UNCHANGED"
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +208,8 @@ class Replay:
 
     def _cleared_by(self, poll: TableCapture) -> list[str]:
         """Return the queue managers of which a poll states that their earlier status has ended."""
+        if poll.absence == Absence.UNCHANGED:
+            return []
         holding = self._holding[poll.table]
         is_whole = poll.absence == Absence.DELETED or not (poll.parts and poll.fingerprint)
         if not (is_whole or poll.absence == Absence.NO_TROUBLE):

@@ -15,6 +15,7 @@ from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.missing_puts import may_all_be_empty
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import JOB_JOURNAL, LOADS, RUNS, SNAPSHOTS
@@ -30,7 +31,7 @@ class NewerInput(NamedTuple):
     Attributes:
         since: the time from which the lake has no puts.
         is_unreported: it also came after the last verdict of any kind, so the job is not a retry.
-        is_quiet: the days that it adds are all listed in `volume_quiet_days`.
+        is_quiet: the days that it adds need not have puts.
         doubts: about the puts of those days, if a new capture shows that they have passed.
     """
 
@@ -79,7 +80,7 @@ def find_newer_input(context: Context, result: DailyResult) -> NewerInput | None
 
     last_day = _day(context, newest_put)
     days = [last_day + timedelta(days=1 + n) for n in range(max(each.days for each in advances))]
-    is_quiet = bool(days) and all(map(context.settings.is_quiet_day, days))
+    is_quiet = bool(days) and may_all_be_empty(context, days)
     since = newest_put + timedelta.resolution
     doubts = []
     if capture and capture.days and not is_quiet:
@@ -89,7 +90,8 @@ def find_newer_input(context: Context, result: DailyResult) -> NewerInput | None
         )
         remedy = (
             "Check the export of the records, and load the missing days. If there are no puts on "
-            "such days, list their dates or weekdays in the setting volume_quiet_days"
+            "such days, list their dates or weekdays in the setting volume_quiet_days. If any day "
+            "can be empty, set max_empty_days to the most in a row"
         )
         doubts.append(Doubt(DoubtKind.FEED_STOPPED, detail, remedy, since))
     last_verdict = max(report["recorded_at"] for report in reports)

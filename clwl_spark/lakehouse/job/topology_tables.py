@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.ingest.lost_columns import LastValues
 from clwl_spark.lakehouse.ingest.partial_exports import DEFINING
 from clwl_spark.lakehouse.ingest.pruned_rows import PrunedRows
 from clwl_spark.lakehouse.ingest.row_stamps import RowStamps, is_reusable
+from clwl_spark.lakehouse.ingest.status_logs import with_unchanged_channels
 from clwl_spark.lakehouse.ingest.stored_status import MOMENTARY_TABLES
 from clwl_spark.lakehouse.ingest.table_captures import SnapshotPlan, StoredTables
 from clwl_spark.lakehouse.ingest.table_states import (
@@ -44,7 +45,7 @@ from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.store_copies import local_copies
 from clwl_spark.snapshots.table_columns import AS_OF, Fields, ignored_columns
 from clwl_spark.snapshots.table_gaps import StatedColumns, stated_columns
-from clwl_spark.snapshots.table_history import TableHistory, content_digest, with_unconfirmed_since
+from clwl_spark.snapshots.table_history import TableHistory, content_digest
 from clwl_spark.snapshots.table_values import InvalidRow, InvalidRowsError
 from clwl_spark.tables import QUEUES, STATUS_TABLES, SUBSCRIPTIONS, TABLES, TOPICS
 from clwl_spark.tables import columns as c
@@ -173,6 +174,13 @@ class TableIngest:
             last_values = LastValues(table, self._stated[name], ignored, self._stored.read)
             stored = self._stored.histories.get(name, {})
             histories[name] = last_values.keep(histories[name], stored)
+        for name in STATUS_TABLES:
+            histories[name] = with_unchanged_channels(
+                histories[name],
+                self._stored.histories.get(name, {}),
+                self._stored.read,
+                is_stated_log=self._context.settings.status_lists_only_changes,
+            )
         # No snapshots are written for the time whose puts were deleted, except by the first job
         # with tables, which stores their whole history.
         expired_until = horizon(self._context.lake) if self._stored.histories else None
@@ -311,11 +319,12 @@ class TableIngest:
         # A start or end that has been corrected must not leave its capture in force.
         history.add_times(earlier.keys())
         fingerprints = history.fingerprints()
-        is_trusted = self._context.settings.history_records_deletions or name not in _DESTINATIONS
-        if fingerprints and not is_trusted:
-            last = max(fingerprints)
-            since = history.unconfirmed_since()
-            fingerprints[last] = with_unconfirmed_since(fingerprints[last], since)
+        # No row shows a deletion that was not recorded, so this can only be pointed out.
+        if name in _DESTINATIONS and not stored and history.may_lack_deletions():
+            self._notes.append(
+                f"table '{name}' has shown no deletion, so make sure that it records them. In "
+                "dbt, set hard_deletes, and in SQLMesh invalidate_hard_deletes"
+            )
         # A stored capture with the same fingerprint is reused, so only the other times are read.
         first = min(fingerprints, default=self._now)
         captures = {
@@ -342,7 +351,8 @@ class TableIngest:
         self._given[name] = {
             time: self._with_stored(capture, absence) for time, capture in captures.items()
         }
-        if not (history.has_ends or history.invalid):
+        is_log = name in STATUS_TABLES and self._context.settings.status_lists_only_changes
+        if not (history.has_ends or history.invalid or is_log):
             stamps = RowStamps(table.table, self._stated[name], self._stored.read)
             self._given[name] = stamps.join(self._given[name], stored)
         self._rows_read[name] = sum(new_rows[samples[fingerprints[at]]].num_rows for at in unknown)

@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
+from itertools import islice, takewhile
 from typing import Final
 
 import pyarrow as pa
@@ -20,10 +21,12 @@ import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import first_names
+from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.feed_senders import read_feed_volume
 from clwl_spark.lakehouse.counts.reading import paths_of
 from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.coverage.feeds import feed_loads, given_up_days
+from clwl_spark.lakehouse.coverage.rest_days import rest_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
@@ -75,12 +78,14 @@ class _Source:
 
     Attributes:
         loaded_until: as for `find_shortfalls`.
+        stated_empty: the days without puts that the setting `max_empty_days` allows.
     """
 
     feed: str
     senders: Mapping[str, PutsByHour]
     rule: VolumeRule
     loaded_until: Mapping[str, int]
+    stated_empty: frozenset[int] = frozenset()
 
     @property
     def subject(self) -> str:
@@ -149,7 +154,8 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
     if not senders:
         return inquiry
     feeds = list(_read_feeds(inquiry, history_start))
-    whole = _Source("", senders, _rule_of_lake(inquiry), _waiting_senders(feeds, senders))
+    rule = _rule_of_lake(inquiry, senders, feeds)
+    whole = _Source("", senders, rule, _waiting_senders(feeds, senders))
 
     # Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh.
     start = _midnight(first_day, zone)
@@ -233,12 +239,13 @@ def _read_feeds(inquiry: Inquiry, since: datetime) -> Iterator[_Source]:
         volume = read_feed_volume(loads, since, zone)
         if volume.puts and volume.delivered:
             settings = with_stored_schedule(inquiry.context, feed).settings
-            rule = volume_rule(settings, volume.undelivered_days(zone))
+            stated_empty = _stated_empty_days(volume.puts, settings)
+            rule = volume_rule(settings, volume.undelivered_days(zone) | stated_empty)
             # An export that breaks off has few puts, but its period says how far it should reach.
             # The empty days after that are holes of the feed.
             end_of_day = (_newest_hour(volume.puts) // HOURS + 1) * HOURS
             end = min(to_local(volume.delivered.end - 1, zone) // HOUR + 1, end_of_day)
-            yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end})
+            yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end}, stated_empty)
 
 
 def _waiting_senders(feeds: Iterable[_Source], senders: Mapping[str, PutsByHour]) -> dict[str, int]:
@@ -262,26 +269,59 @@ def _newest_hour(senders: Mapping[str, PutsByHour]) -> int:
 
 @dataclass(frozen=True, slots=True)
 class _QuietDays:
-    """The days since 1970 that the setting `volume_quiet_days` lists, and the `undelivered`."""
+    """The days since 1970 that the setting `volume_quiet_days` lists, and the `excused`."""
 
     settings: Settings
-    undelivered: Container[int]
+    excused: Container[int] = ()
 
     def __contains__(self, day: object) -> bool:
-        return day in self.undelivered or (
+        return day in self.excused or (
             isinstance(day, int) and self.settings.is_quiet_day(_EPOCH + timedelta(days=day))
         )
 
 
-def _rule_of_lake(inquiry: Inquiry) -> VolumeRule:
+def _rule_of_lake(
+    inquiry: Inquiry, senders: Mapping[str, PutsByHour], feeds: Iterable[_Source]
+) -> VolumeRule:
     """Return the rule with the job's quiet days. A day that was given up counts as one."""
     context = with_stored_schedule(inquiry.context)
-    given_up = given_up_days(inquiry.whole_lake, context.zone)
-    quiet_days = (*context.settings.volume_quiet_days, *given_up)
-    return volume_rule(context.settings.model_copy(update={"volume_quiet_days": quiet_days}))
+    excused = {(day - _EPOCH).days for day in given_up_days(inquiry.whole_lake, context.zone)}
+    excused |= _stated_empty_days(senders, context.settings)
+    excused.update(*(feed.stated_empty for feed in feeds))
+    return volume_rule(context.settings, excused)
 
 
-def volume_rule(settings: Settings, undelivered: Container[int] = ()) -> VolumeRule:
+def _busy_days(senders: Mapping[str, PutsByHour]) -> set[int]:
+    return {hour // HOURS for by_hour in senders.values() for hour in by_hour}
+
+
+def _stated_empty_days(senders: Mapping[str, PutsByHour], settings: Settings) -> frozenset[int]:
+    """Return the first `max_empty_days` of each silence, among the days that could have puts."""
+    busy = _busy_days(senders)
+    weekdays = {day % WEEK for day in busy}
+    quiet = _QuietDays(settings)
+    empty: set[int] = set()
+    for last in busy:
+        silence = takewhile(lambda day: day not in busy, range(last + 1, last + HISTORY_DAYS))
+        unexpected = (day for day in silence if day % WEEK in weekdays and day not in quiet)
+        empty.update(islice(unexpected, settings.max_empty_days))
+    return frozenset(empty)
+
+
+def may_all_be_empty(context: Context, days: Sequence[date]) -> bool:
+    """Return whether a lake need not have puts on some days, which follow that of its newest."""
+    unstated = {day for day in days if not context.settings.is_quiet_day(day)}
+    if len(unstated) > context.settings.max_empty_days:
+        since = _midnight((days[0] - _EPOCH).days - HISTORY_DAYS, context.zone)
+        senders = _read_volumes(context.for_all_time().lake, since)
+        busy = {_EPOCH + timedelta(days=day) for day in _busy_days(senders)}
+        started = min(busy, default=date.max)
+        week_before = {day - timedelta(days=WEEK) for day in days} - busy
+        unstated -= rest_days(busy, unstated | {day for day in week_before if day > started})
+    return len(unstated) <= context.settings.max_empty_days
+
+
+def volume_rule(settings: Settings, excused: Container[int] = ()) -> VolumeRule:
     """Convert the settings to whole hours, and to days since 1970."""
     hour = timedelta(hours=1)
     return VolumeRule(
@@ -289,7 +329,7 @@ def volume_rule(settings: Settings, undelivered: Container[int] = ()) -> VolumeR
         min_puts=settings.volume_min_puts,
         delay_hours=settings.feed_delay // hour,
         max_silence_hours=settings.feed_max_silence // hour,
-        quiet_days=_QuietDays(settings, undelivered),
+        quiet_days=_QuietDays(settings, excused),
     )
 
 
@@ -395,8 +435,8 @@ def _shortfall_doubt(shortfall: Shortfall, source: _Source, zone: tzinfo) -> Dou
         DoubtKind.MISSING_PUTS,
         f"{source.subject or 'the lake'} has {count} of the usual {shortfall.usual:,} puts of "
         f"{first_names(names)} from {since:%A %F %R} to {end} {zone}",
-        "Load the missing records. If there are none, use the setting volume_quiet_days or "
-        "volume_ignored_senders",
+        "Load the missing records. If there are none, use the setting volume_quiet_days, "
+        "max_empty_days or volume_ignored_senders",
         since.astimezone(UTC),
         until.astimezone(UTC),
         qmgr=names[0] if len(names) == 1 else "",

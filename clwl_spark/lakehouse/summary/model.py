@@ -33,9 +33,7 @@ FIRST_HOP_ONLY: Final = Assessment(
 """The verdict of a run that has not counted final dispositions."""
 
 
-_QUIET_PERIOD: Final = Assessment(
-    Verdict.OK, "the feed has no puts for this period, which volume_quiet_days allows."
-)
+_QUIET_PERIOD: Final = Assessment(Verdict.OK, "this period has no puts, and none were expected.")
 
 
 class _FailedGate(Assessment):
@@ -69,7 +67,7 @@ class Account:
         guessed_harm: the failures that `count_guessed_harm` finds.
         failed_gates: a job's validations that did not pass. They cast no doubt on the counts.
         assertion_verdict: that of the first of `failed_gates`, if it is about an assertion.
-        may_be_empty: a feed has delivered no puts, for days that the user has stated to be quiet.
+        may_be_empty: a feed has delivered no puts, for days on which it need not have any.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)

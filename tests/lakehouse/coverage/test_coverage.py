@@ -622,18 +622,53 @@ def test_the_remedy_for_a_single_status_among_dumps_ends_the_doubt(spark, lake, 
         assert stated.daily(tuesday, puts(32)).verdict == "ok"
 
 
-def test_the_remedy_for_a_log_of_status_changes_fills_the_hole_and_keeps_an_outage(lake):
+def log(*rows):
+    """Return a table of status. A row is (hour, sender, host, status)."""
+    status = pd.DataFrame(rows, columns=["at", "qmgr", "remote_qmgr", "status"])
+    channels = "TO." + status.remote_qmgr
+    status = status.assign(at=status["at"].map(at), channel=channels, chltype="CLUSSDR")
+    return {"channel_status": status}
+
+
+def last_statuses(lake):
+    name = snapshot_catalog(lake.tables).refs[-1].snapshot_id
+    rows = lake.tables.in_memory("channel_status", "snapshot_id", [name]).to_pylist()
+    return {(row["qmgr"], row["remote_qmgr"]): row["status"] for row in rows}
+
+
+def test_a_log_of_status_changes_keeps_each_channels_last_row_until_it_repeats_one(lake):
+    start = [(0, qmgr, host, "RUNNING") for qmgr in ("APP", "WEB") for host in ("H1", "H2")]
+    ingest(lake, exports({0: estate()}) | log(*start))
+    ingest(lake, log((30, "APP", "H1", "RETRYING")))
+    ingest(lake, log((80, "APP", "H2", "STOPPED")))
+    expected = {(qmgr, host): status for _, qmgr, host, status in start}
+    expected |= {("APP", "H1"): "RETRYING", ("APP", "H2"): "STOPPED"}
+    assert (holes(lake), last_statuses(lake)) == ([], expected)
+
+    # A change that comes late reaches the later snapshots.
+    late = log((50, "APP", "H1", "RUNNING"))
+    ingest(lake, late)
+    assert last_statuses(lake) == expected | {("APP", "H1"): "RUNNING"}
+    snapshots = len(lake.snapshots())
+    ingest(lake, late)
+    assert len(lake.snapshots()) == snapshots
+
+    ingest(lake, log((90, "APP", "H2", "STOPPED")))
+    assert ("APP", "H1") not in last_statuses(lake)
+    assert [source for _, source, *_ in holes(lake)] == ["WEB"]
+
+
+def test_one_setting_settles_a_log_that_looks_like_polls(spark, lake, tmp_path):
     changes = [(1, "WEB", "RETRYING"), (2, "WEB", "RUNNING"), (3, "WEB", "STOPPED")]
-    log = polls((0, "APP", "RETRYING"), *changes, (4, "WEB", "RUNNING"))["channel_status"]
-    ingest(lake, exports({0: estate()}) | {"channel_status": log})
+    status = polls((0, "APP", "RETRYING"), *changes, (4, "WEB", "RUNNING"))
+    ingest(lake, exports({0: estate()}) | status)
     periods = lake._run(lambda context, _: read_coverage(context), DailyOptions())
     (hole,) = (period.hole for period in periods if period.hole)
-    assert "channel_status.valid_to=" in hole.remedy
+    assert "status_lists_only_changes" in hole.remedy
 
-    log = log.reset_index(drop=True)
-    log["ended"] = log.groupby(["qmgr", "channel"])["at"].shift(-1)
-    fields = {"channel_status.valid_to": "ended"}
-    job = lake.daily({"channel_status": log}, puts(8), as_of="at", topology_fields=fields)
+    fact = {"status_lists_only_changes": True}
+    with cw.lake(tmp_path / "lake", spark=spark, settings=fact) as stated:
+        job = stated.daily(status, puts(8), as_of="at")
     assert (holes(lake), job.verdict, progress(lake)) == ([], "harm", {"waiting"})
 
 

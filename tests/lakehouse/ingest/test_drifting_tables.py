@@ -196,13 +196,8 @@ def test_an_empty_table_does_not_count_as_left_out(lake, tmp_path):
 
 
 @pytest.mark.core
-def test_a_history_that_has_shown_no_deletion_is_a_doubt_until_the_fact_is_stated(lake, spark):
+def test_a_history_that_has_shown_no_deletion_is_ok_and_gets_one_reminder(lake):
     tables = estate(valid_from=at(0), valid_to=None)
-    job = lake.daily(tables, put(10), as_of="valid_from")
-    assert job.verdict == "unknown"
-    assert "history_records_deletions" in str(job.to_json())
-
-    fact = {"history_records_deletions": True}
-    with cw.lake(lake.tables.root, spark=spark, settings=fact) as stated:
-        assert stated.daily(tables, as_of="valid_from").verdict == "ok"
-        assert len(stated.snapshots()) == 1
+    first, second = (lake.daily(tables, put(10), as_of="valid_from") for _ in range(2))
+    assert (first.verdict, second.verdict) == ("ok", "ok")
+    assert ["hard_deletes" in str(job.to_json()) for job in (first, second)] == [True, False]

@@ -41,6 +41,16 @@ def test_only_stated_quiet_days_need_no_puts(lake, nights_later):
     assert verdicts == [("ok", 20), ("ok", 20), ("ok", 0), ("unknown", 0)]
 
 
+def test_a_lake_learns_that_its_weekends_have_no_puts(spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for day in (3, 4, 7, 8, 9, 10, 11):
+        write_puts(day)
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.ingest(write_dumps(3), time_zone="UTC")
+        verdicts = [night(lake, write_dumps(day))[0] for day in (11, 13, 14)]
+    assert verdicts == ["ok", "ok", "unknown"]
+
+
 def test_the_retry_of_a_job_that_also_restates_is_ok(lake):
     write_puts(0)
     night(lake, write_dumps(0))

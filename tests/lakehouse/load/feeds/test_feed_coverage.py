@@ -48,10 +48,10 @@ def night(lake, day):
     return lake.daily(records=puts(day), feed="orders", period=march(day))
 
 
-def holes(lake, quiet_days=()):
-    settings = read_settings().model_copy(update={"volume_quiet_days": quiet_days})
+def holes(lake, quiet_days=(), feed="orders", **stated):
+    settings = read_settings().model_copy(update={"volume_quiet_days": quiet_days, **stated})
     periods = feed_periods(Context(lake.tables, settings))
-    return sorted((period.since.day, period.until.day) for period in periods if period.hole)
+    return sorted((x.since.day, x.until.day) for x in periods if x.hole and x.source == feed)
 
 
 @pytest.mark.slow
@@ -85,9 +85,53 @@ def test_a_day_without_puts_is_a_hole_unless_it_is_stated(lake):
     lake.load_frame(puts(2, 4, 6), feed="orders", period=(march(2), march(7)))
     lake.load_frame(puts(), feed="orders", period=march(7))
     lake.load_frame(puts(), feed="orders", period=(march(9), f"{march(9)}T06:00Z"))
-    assert holes(lake) == [(3, 4), (5, 6), (7, 8), (8, 9)]
+    assert holes(lake) == [(3, 4), (5, 6), (7, 8)]
     deliver(lake, 3)
     assert holes(lake, ("Saturday", "Sunday", pd.Timestamp(march(5)).date())) == []
+
+
+def test_a_feed_rests_on_the_weekdays_that_never_have_puts(lake):
+    def load(feed, first, end, *empty):
+        days = [day for day in range(first, end) if day not in empty]
+        lake.load_frame(puts(*days), feed=feed, period=(march(first), march(end)))
+
+    load("orders", 2, 14, 6, 7, 8)
+    load("orders", 14, 15, 14)
+    assert holes(lake) == [(6, 7), (8, 9)]
+    assert holes(lake, max_empty_days=1) == [(8, 9)]
+    assert holes(lake, max_empty_days=2) == []
+
+    load("stopped", 2, 23, *range(4, 23))
+    assert holes(lake, feed="stopped") == [(4, 23)]
+
+    load("skipping", 4, 7)
+    load("skipping", 9, 10)
+    assert holes(lake, feed="skipping") == []
+    load("skipping", 10, 15)
+    assert holes(lake, feed="skipping") == [(7, 8)]
+
+    for day in (6, 9):
+        period = (f"{march(day)}T06:00Z", f"{march(day + 1)}T06:00Z")
+        lake.load_frame(puts(day), feed="from-six", period=period)
+    assert holes(lake, ("Saturday", "Sunday"), "from-six") == []
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_busy_feed_needs_no_fact_for_its_weekends_and_one_for_other_empty_days(
+    spark, lake, tmp_path
+):
+    def job(lake, first, end, *empty):
+        busy = puts(*(day for day in range(first, end) if day not in empty))
+        steps = pd.timedelta_range("0min", periods=60, freq="10min")
+        records = pd.concat(busy.assign(put_time=busy.put_time + step) for step in steps)
+        return lake.daily(records=records, feed="orders", period=(march(first), march(end))).verdict
+
+    assert job(lake, 2, 21, 7, 8, 14, 15) == job(lake, 21, 23, 21, 22) == "ok"
+    assert job(lake, 23, 24, 23) == "unknown"
+    with cw.lake(tmp_path / "lake", spark=spark, settings={"max_empty_days": 1}) as stated:
+        assert job(stated, 23, 24, 23) == job(stated, 24, 25) == "ok"
+        assert job(stated, 25, 27, 25, 26) == "unknown"
 
 
 def test_a_stated_weekday_may_be_empty(spark, lake, tmp_path):
