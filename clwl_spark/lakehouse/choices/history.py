@@ -1,10 +1,10 @@
 """The routes that a put had in a lake's snapshots."""
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.choices.uses import RouteKey, route_key
 from clwl_spark.lakehouse.store.lake import Lake
@@ -28,6 +28,21 @@ host would cause a doubt for ever."""
 
 Routes = Mapping[RouteKey, Row]
 """Rows of `route_candidates`, one for each route."""
+
+
+class Open(NamedTuple):
+    """The routes of an open under one snapshot; None = before the lake's first."""
+
+    snapshot_id: str | None
+    routes: Routes
+
+    def to(self, hosts: Collection[str]) -> "Open":
+        routes = {key: row for key, row in self.routes.items() if key[0] in hosts}
+        return self._replace(routes=routes)
+
+
+def merged(opens: Iterable[Open]) -> Routes:
+    return {key: row for each in opens for key, row in each.routes.items()}
 
 
 def as_routes(candidates: Sequence[Row]) -> Routes:

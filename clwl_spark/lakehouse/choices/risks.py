@@ -13,7 +13,14 @@ from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.choices.certainty import Outlook, doomed_targets
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
 from clwl_spark.lakehouse.choices.fates import Fate, Fates, Trip
-from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes
+from clwl_spark.lakehouse.choices.history import (
+    HANDLE_AGE,
+    History,
+    Open,
+    Routes,
+    as_routes,
+    merged,
+)
 from clwl_spark.lakehouse.choices.uses import (
     PutKind,
     RouteKey,
@@ -272,6 +279,11 @@ def on_gateway(cohort: Cohort, put: Put) -> Cohort:
 
 def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
     """Return the routes that each cohort could have chosen, unless MQ has recorded another."""
+    return [merged(opens) for opens in possible_opens(history, cohorts)]
+
+
+def possible_opens(history: History, cohorts: Sequence[Cohort]) -> list[list[Open]]:
+    """Return the snapshots under which each cohort can have chosen, with its routes in each."""
     snapshots = [
         [cohort.opened_under]
         if cohort.opened_under in history.periods
@@ -289,16 +301,13 @@ def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
         places = {cohort.place for cohort, _ in undated}
         before_outages = history.routes_without_outages(earliest, places)
 
-    all_routes: list[Routes] = []
+    all_opens = []
     for cohort, names in pairs:
-        is_dated = cohort.opened_under in history.periods
-        routes = dict({} if is_dated else before_outages.get(cohort.place, {}))
-        for name in names:
-            routes |= at_opens[name, cohort.place]
-        all_routes.append(
-            {key: row for key, row in routes.items() if not cohort.shown or key[0] in cohort.shown}
-        )
-    return all_routes
+        opens = [Open(name, at_opens[name, cohort.place]) for name in names]
+        if cohort.opened_under not in history.periods and cohort.place in before_outages:
+            opens.insert(0, Open(None, before_outages[cohort.place]))
+        all_opens.append([each.to(cohort.shown) if cohort.shown else each for each in opens])
+    return all_opens
 
 
 def _with_overflows(followed: Sequence[_Examined]) -> list[_Examined]:

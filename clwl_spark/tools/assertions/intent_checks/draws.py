@@ -203,7 +203,7 @@ class Draws:
     ) -> None:
         self._context = context
         self._rule_set = rule_set
-        self._counts = counts
+        self.counts = counts
         self._returned_at = returned_at
         # Snapshots that differ only in channel status share most of their plans.
         self._snapshot_paths = SnapshotPaths(context.lake, rule_set)
@@ -496,7 +496,7 @@ class Draws:
 
     def _all_turns(self, pool: _Pool) -> _ByRoute:
         """Return the choices of each route for all queues. Only remote routes have such counts."""
-        turns = self._counts.turns
+        turns = self.counts.turns
         return np.array(
             [
                 sum(turns[*time, key] for time in pool.times) if key[2] else pool.counts[key]
@@ -523,23 +523,23 @@ class Draws:
 
     @cached_property
     def _bound_puts(self) -> set[Put]:
-        return {group.put for group in self._counts.groups if group.path.is_bound}
+        return {group.put for group in self.counts.groups if group.path.is_bound}
 
     @cached_property
     def snapshots(self) -> dict[Put, set[str]]:
         """The snapshots under which each put was made."""
         snapshots = defaultdict(set)
-        for group in self._counts.groups:
+        for group in self.counts.groups:
             snapshots[group.put].add(group.snapshot_id)
         return snapshots
 
     @cached_property
     def traffic(self) -> HourlyPuts | None:
         """All puts of the period. Like the stored groups, they have no length or persistence."""
-        if not self._counts.groups:
+        if not self.counts.groups:
             return None
         context = self._context
-        paths = self.paths_of(self._counts.groups[0].snapshot_id)
+        paths = self.paths_of(self.counts.groups[0].snapshot_id)
         traffic = hourly_puts(context.lake, paths, null_open_id=context.settings.null_open_id)
         if traffic is None:
             return None

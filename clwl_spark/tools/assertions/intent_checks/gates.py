@@ -34,12 +34,14 @@ from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
 from clwl_spark.tools.assertions.evaluate import precise_percent, required_value
 from clwl_spark.tools.assertions.intent import declared_standbys, read_assertions
+from clwl_spark.tools.assertions.intent_checks.draws import Draws
 from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
 from clwl_spark.tools.assertions.intent_checks.proposed import (
     check_assertions,
     expiry_problem,
     hour_text,
 )
+from clwl_spark.tools.assertions.intent_checks.routed import RoutedCounts
 from clwl_spark.tools.assertions.intent_checks.targets import Instances, NotEvaluatedError, Targets
 from clwl_spark.tools.assertions.model import (
     Assertion,
@@ -141,15 +143,9 @@ class AssertionGates:
         rows = _breaches(report)
 
         facts = [assertion.statement.fact for assertion in hourly]
-        causes = _Causes(context)
-        check = HourlyCheck(
-            context,
-            rule_set,
-            facts,
-            self.standbys,
-            is_judged=self._is_judged,
-            returned_at=causes.returned_at,
-        )
+        causes = Causes(context)
+        draws = Draws(context, rule_set, RoutedCounts(context.lake, facts), causes.returned_at)
+        check = HourlyCheck(context, draws, facts, self.standbys, is_judged=self._is_judged)
         names = SnapshotAnswers(paths.network, rule_set).network()
         targets = Targets(Instances.of([paths.network.snapshot]), names)
         expiry = expiry_problem(context.lake) if hourly else ""
@@ -197,7 +193,7 @@ def _in_whole_hours(context: Context) -> Context:
     return context.for_all_time().during(TimeSpan(since, until))
 
 
-class _Causes:
+class Causes:
     """Joins bad hours into runs, and names the change of choice behind each."""
 
     def __init__(self, context: Context) -> None:

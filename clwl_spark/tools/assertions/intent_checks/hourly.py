@@ -23,7 +23,6 @@ from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Branch, Put
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import group_by
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.evaluate import (
@@ -46,11 +45,10 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     portions_by_route,
 )
 from clwl_spark.tools.assertions.intent_checks.instance_history import instances_by_hour
-from clwl_spark.tools.assertions.intent_checks.judgement import NEGLIGIBLE, Figure
+from clwl_spark.tools.assertions.intent_checks.judgement import NEGLIGIBLE, Figure, hull
 from clwl_spark.tools.assertions.intent_checks.proposed import loaded_groups, local_puts_text
 from clwl_spark.tools.assertions.intent_checks.routed import (
     Group,
-    RoutedCounts,
     matches_any,
     total_of,
 )
@@ -74,6 +72,8 @@ from clwl_spark.tools.shared.loads.traffic import HourlyPuts
 _HOUR: Final = timedelta(hours=1)
 _NARROW: Final = 0.1
 """If a broken figure's readings differ by less than this part of it, the stored one is shown."""
+_STAYS: Final = "a handle stays on the standby, which was not needed when it was opened"
+_OPEN_UNKNOWN: Final = "nothing shows whether the standby was needed when each handle was opened"
 
 
 class BadHour(NamedTuple):
@@ -201,26 +201,25 @@ class HourlyCheck:
     """Finds the bad hours of a lake's period. All `facts` share its queries.
 
     Args:
+        draws: its counts must be those of `facts`.
         is_judged: returns whether an hour is to be checked.
-        returned_at: as for `Draws`.
     """
 
     def __init__(
         self,
         context: Context,
-        rule_set: RuleSet,
+        draws: Draws,
         facts: Sequence[Fact],
         standbys: Standbys,
         *,
         is_judged: Callable[[datetime], bool],
-        returned_at: Callable[..., str | None],
     ) -> None:
         self._lake = context.lake
         self._share_queues = [fact.request.object_name for fact in facts if fact.kind == "share"]
         self._standbys = standbys
         self._is_judged = is_judged
-        self._counts = RoutedCounts(context.lake, facts)
-        self._draws = Draws(context, rule_set, self._counts, returned_at)
+        self._draws = draws
+        self._counts = draws.counts
         self._flows = _Flows(self._draws.paths_of, standbys)
         self._expected_loads = cache(self._predict_loads)
 
@@ -378,14 +377,18 @@ class HourlyCheck:
                     yield misuse
 
     def _misuse(self, hour: datetime, groups: Sequence[Group], standby: Target) -> BadHour | None:
-        # A handle that was bound during a rightful takeover stays with the standby. The flow of
-        # its put no longer leads there, so it bypasses no host.
-        wrong = []
+        wrong: list[Group] = []
         bypassed: set[str] = set()
-        for group in groups:
-            if hosts := self._flows.bypassed(group.snapshot_id, group.put, standby):
-                wrong.append(group)
-                bypassed.update(hosts)
+        only_stays = True
+        may_be_needed = False
+        for (snapshot_id, put), cell in group_by(groups, attrgetter("snapshot_id", "put")).items():
+            hosts = self._flows.bypassed(snapshot_id, put, standby)
+            only_stays &= not hosts
+            by_open = [hosts] if hosts else self._bypassed_earlier(hour, snapshot_id, put, standby)
+            if any(by_open):
+                wrong += cell
+                bypassed.update(*by_open)
+                may_be_needed |= not all(by_open)
         if not wrong:
             return None
         messages = total_of(group for group in wrong if group.reaches(standby))
@@ -393,12 +396,18 @@ class HourlyCheck:
         verdict = figure.extent.verdict(at_most=0)
         if verdict == Verdict.OK:
             return None
+        if may_be_needed and only_stays:
+            verdict = Verdict.UNKNOWN
 
         amount = _amount_text(figure, messages, verdict, "{:,.0f}") or f"{messages:,.0f}"
         found = f"{amount} of {counted(total_of(groups), 'message')}"
         found += f" while {first_names(sorted(bypassed))} could be used"
         is_local = all(group.put.qmgr == standby.host for group in wrong)
         reason = local_puts_text(standby) if is_local else ""
+        if verdict == Verdict.UNKNOWN:
+            reason = figure.reason or _OPEN_UNKNOWN
+        elif only_stays:
+            reason = _STAYS
         name = f"{standby.queue} on {standby.host}"
         return BadHour(
             *(hour, hour + _HOUR, name, standby.queue, standby.host, found),
@@ -406,8 +415,27 @@ class HourlyCheck:
             violation=figure.extent.most,
             is_explained_by=partial(self._moves, groups, standby, is_high=True),
             verdict=verdict,
-            reason=figure.reason if verdict == Verdict.UNKNOWN else reason,
+            reason=reason,
         )
+
+    def _bypassed_earlier(
+        self, hour: datetime, snapshot_id: str, put: Put, standby: Target
+    ) -> list[list[str]]:
+        """Return the hosts that each earlier open bypassed, if it can have chosen a standby.
+
+        An open during a rightful takeover bypassed none, so its handle may stay. The same goes for
+        the messages that still need the standby.
+        """
+
+        def reaches(name: str, place: Put) -> bool:
+            return self._flows.portion(name, place, standby).reached > 0
+
+        by_open = [
+            self._flows.bypassed(opened_under, place, standby)
+            for opened_under, place in self._draws.kept.earlier_opens(hour, snapshot_id, put)
+            if reaches(opened_under, place) and not reaches(snapshot_id, place)
+        ]
+        return [*by_open, []] if by_open and reaches(snapshot_id, put) else by_open
 
     def _moves(
         self, groups: Sequence[Group], target: Target, change: ChoiceChange, *, is_high: bool
@@ -540,9 +568,11 @@ def _names_loaded_by(group: Group, fact: LoadFact) -> list[str]:
 
 def _amount_text(figure: Figure, drawn: float, verdict: Verdict, form: str) -> str | None:
     """Describe a figure's readings, such as "0 or 50"; None if the stored one can stand for all."""
-    least, most = figure.extent
-    is_narrow = most - least <= (_NARROW * drawn if verdict == Verdict.HARM else 0)
-    if is_narrow:
+    narrow = _NARROW * drawn if verdict == Verdict.HARM else 0
+    if figure.extent.most - figure.extent.least <= narrow:
+        return None
+    least, most = hull(figure.parts)
+    if most - least <= narrow:
         return None
     is_either = figure.parts == [(least, least), (most, most)]
     ends = (form.format(least), form.format(most))

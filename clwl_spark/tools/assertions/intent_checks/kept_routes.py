@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.binding_notes import effective_bind
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
-from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes
-from clwl_spark.lakehouse.choices.risks import on_gateway, routes_at_open
+from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes, merged
+from clwl_spark.lakehouse.choices.risks import on_gateway, possible_opens
 from clwl_spark.lakehouse.choices.uses import read_put_kinds, read_uses
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
@@ -70,6 +70,13 @@ class KeptChoice(NamedTuple):
         return messages if self.is_by_channel else min(messages, cohort.messages)
 
 
+class _Kept(NamedTuple):
+    """The kept choices, and each cohort with the snapshots under which it had a lost route."""
+
+    choices: dict[_Key, list[KeptChoice]]
+    opens: dict[_Key, list[tuple[Cohort, str]]]
+
+
 class KeptRoutes:
     """The kept choices of a period. Its handles are read only if some host can have been lost."""
 
@@ -88,32 +95,36 @@ class KeptRoutes:
 
     def of(self, hour: datetime, snapshot_id: str, put: Put) -> list[KeptChoice]:
         """Return the kept choices that have messages of a put in an hour."""
-        start = to_epoch_micros(hour)
-        return [
-            kept
-            for kept in self._choices.get((snapshot_id, put), ())
-            if kept.cohort.first_put < start + HOUR and kept.cohort.last_put >= start
-        ]
+        choices = self._kept.choices.get((snapshot_id, put), ())
+        return [kept for kept in choices if _is_in_use(kept.cohort, hour)]
+
+    def earlier_opens(self, hour: datetime, snapshot_id: str, put: Put) -> set[tuple[str, Put]]:
+        """Return the snapshots and places at which an hour's handles can have got a lost route."""
+        return {
+            (opened_under, cohort.place)
+            for cohort, opened_under in self._kept.opens.get((snapshot_id, put), ())
+            if _is_in_use(cohort, hour)
+        }
 
     @cached_property
-    def _choices(self) -> dict[_Key, list[KeptChoice]]:
+    def _kept(self) -> _Kept:
+        kept = _Kept(defaultdict(list), defaultdict(list))
         keys = self._suspects()
         if not keys:
-            return {}
+            return kept
         by_target = group_by(
             self._read_cohorts({_without_options(put) for _, put in keys}),
             lambda cohort: (cohort.snapshot_id, cohort.target),
         )
         cohorts = {key: by_target.get((key[0], _without_options(key[1])), []) for key in keys}
-        choices: dict[_Key, list[KeptChoice]] = defaultdict(list)
-        for key, kept in self._keeping(cohorts, choices):
-            choices[key].append(kept)
+        self._add_keeping(cohorts, kept)
 
         # A handle can also be on a gateway that the draw does not use, whose channel has its own.
-        unused = {key: [*self._at_unused_gateways(key, cohorts[key], choices[key])] for key in keys}
-        for key, kept in self._keeping(unused, choices):
-            choices[key].append(kept)
-        return choices
+        unused = {
+            key: [*self._at_unused_gateways(key, cohorts[key], kept.choices[key])] for key in keys
+        }
+        self._add_keeping(unused, kept)
+        return kept
 
     def _suspects(self) -> list[_Key]:
         """Return the puts that can be bound, and can have had a route that they now lack."""
@@ -151,32 +162,34 @@ class KeptRoutes:
         kinds = read_put_kinds(counts.lake, targets)
         return Draw(counts, self._whole_lake, uses, kinds, self._null_open_id).cohorts()
 
-    def _keeping(
-        self, cohorts: Mapping[_Key, Sequence[Cohort]], known: Mapping[_Key, Sequence[KeptChoice]]
-    ) -> list[tuple[_Key, KeptChoice]]:
-        """Return the cohorts that can be on a lost route. `known` leads to further gateways."""
+    def _add_keeping(self, cohorts: Mapping[_Key, Sequence[Cohort]], kept: _Kept) -> None:
+        """Add the cohorts that can be on a lost route. Those added before lead to more gateways."""
         open_cohorts = [
             (key, cohort)
             for key, own in cohorts.items()
             for cohort in own
-            if cohort.is_bound and not cohort.shown and cohort.opened_under != cohort.snapshot_id
+            if cohort.is_bound and cohort.opened_under != cohort.snapshot_id
         ]
-        all_routes = routes_at_open(self._history, [cohort for _, cohort in open_cohorts])
+        all_opens = possible_opens(self._history, [cohort for _, cohort in open_cohorts])
         at_places = Counter((key, each.place) for key, own in cohorts.items() for each in own)
-        found = []
-        for (key, cohort), at_open in zip(open_cohorts, all_routes, strict=True):
-            now = self._flow_hops(key, known.get(key, ())).get(cohort.place)
+        flow_hops = {key: self._flow_hops(key, kept.choices[key]) for key in cohorts}
+        for (key, cohort), opens in zip(open_cohorts, all_opens, strict=True):
+            now = flow_hops[key].get(cohort.place)
             if now is None or (cohort.hop == 1 and effective_bind(now.hop) == Bind.NOT_FIXED):
                 continue
-            routes = dict(at_open)
+            kept.opens[key] += [
+                (cohort, self._history.original(each.snapshot_id))
+                for each in opens
+                if each.snapshot_id and _lost(now.hop, each.routes)
+            ]
+            routes = dict(merged(opens))
             # The draw's own handle can be older than a handle of unknown age is taken to be.
             if cohort.route and (drawn := as_routes(now.hop.candidates).get(cohort.route)):
                 routes.setdefault(cohort.route, drawn)
-            if len(routes) > 1 and _lost(now.hop, routes):
+            if not cohort.shown and len(routes) > 1 and _lost(now.hop, routes):
                 then = _with_routes(self._paths_of(key[0]), now.hop, routes)
                 is_only = cohort.choices == 1 and at_places[key, cohort.place] == 1
-                found.append((key, KeptChoice(cohort, now, then, is_only)))
-        return found
+                kept.choices[key].append(KeptChoice(cohort, now, then, is_only))
 
     def _at_unused_gateways(
         self, key: _Key, cohorts: Sequence[Cohort], known: Sequence[KeptChoice]
@@ -214,6 +227,11 @@ class KeptRoutes:
     def _null_open_id(self) -> NullOpenId | None:
         setting = self._context.settings.null_open_id
         return NullOpenId(setting) if setting else stated_handles(self._whole_lake)
+
+
+def _is_in_use(cohort: Cohort, hour: datetime) -> bool:
+    start = to_epoch_micros(hour)
+    return cohort.first_put < start + HOUR and cohort.last_put >= start
 
 
 def _without_options(put: Put) -> Put:

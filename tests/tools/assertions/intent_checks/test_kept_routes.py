@@ -26,12 +26,18 @@ KINDS = {
     "SEEN": "it is suspended, and MQ has recorded that the handle is on the other host",
     "NEW": "it is suspended, and the handle is opened afterwards",
     "OWN": "it is suspended, and the puts have no open_id",
+    "SPARE": "it is suspended, and a standby",
+    "ALONE": "it is suspended, and a standby that had the higher priority",
+    "NEEDED": "it is suspended, and a standby that took over while the other host was",
 }
+STANDBYS = {"SPARE": "unknown", "ALONE": "harm", "NEEDED": "ok"}
 ESTATES = [(f"{kind}{lost}", kind, lost, other) for kind in KINDS for lost, other in ("AB", "BA")]
 
 
 def verdicts(name, kind, lost, other):
     is_open = kind in ("SUSP", "RANK", "DOWN", "GONE", "GATE")
+    if kind in STANDBYS:
+        return {f"standby({name}.Q on {name}.{lost})": STANDBYS[kind]}
     facts = {
         f"load({name}.Q on {name}.{lost}) <= 40 per hour": "unknown" if is_open else "ok",
         f"load({name}.Q on {name}.{other}) <= 40 per hour": "unknown" if is_open else "harm",
@@ -54,6 +60,8 @@ def site(day):
         for host in "AB":
             loss = kind if day and host == lost else ""
             state = {"suspended": loss not in ("", "RANK", "DOWN", "GONE")}
+            state["suspended"] |= kind == "NEEDED" and not day and host != lost
+            state["clwlprty"] = int(kind == "ALONE" and host == lost)
             channels.append((f"{name}.{host}", name, state | {"clwlrank": int(loss != "RANK")}))
             cluster = "" if loss == "GONE" else name
             queues.append((f"{name}.{host}", f"{name}.Q", cluster, {"defbind": "OPEN"}))
@@ -61,7 +69,7 @@ def site(day):
                 row = {"qmgr": f"{name}.APP", "channel": f"{name}.{name}.{host}"}
                 row |= {"chltype": "CLUSSDR", "remote_qmgr": f"{name}.{host}"}
                 status.append(row | {"status": "RETRYING" if loss else "RUNNING"})
-        plain = {"suspended": False, "clwlrank": 1}
+        plain = {"suspended": False, "clwlrank": 1, "clwlprty": 0}
         channels.append((f"{name}.APP", f"{name}F" if kind == "GATE" else name, plain))
         if kind == "GATE":
             channels += [(f"{name}.GW", cluster, plain) for cluster in (f"{name}F", name)]
