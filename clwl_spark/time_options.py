@@ -16,7 +16,7 @@ from clwl_spark.tables.timestamps import (
     to_epoch_micros,
 )
 
-_OF_A_DAY: Final = re.compile(r"([01]\d|2[0-3]):\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?")
+_OF_A_DAY: Final = re.compile(r"(([01]\d|2[0-3]):\d\d(:\d\d)?)(Z|[+-]\d\d:?\d\d)?")
 
 TimeOption = str | datetime
 """A timestamp as ISO 8601 text, or as a datetime with a time zone."""
@@ -151,17 +151,23 @@ def optional_micros(option: str, given: TimeOption | None, zone: tzinfo = UTC) -
     return None if given is None else to_epoch_micros(parse_time_or_age(option, given, zone))
 
 
+def _usual_clock(text: str) -> str:
+    """Write 9:00 as 09:00, and 24:00 as 00:00."""
+    return re.sub(r"^24(?=:00(?!:(?!00)))", "00", re.sub(r"^(?=\d:)", "0", text))
+
+
 def micros_before(option: str, given: TimeOption, last: int, zone: tzinfo = UTC) -> int:
     """Parse an option's timestamp, date, age or time of day (14:00) into microseconds since 1970.
 
     A time of day means its last occurrence up to `last`, in microseconds. Without an offset, it is
     in `zone`.
     """
-    if not isinstance(given, str) or not _OF_A_DAY.fullmatch(given):
+    clock = _OF_A_DAY.fullmatch(_usual_clock(given)) if isinstance(given, str) else None
+    if not clock:
         return to_epoch_micros(parse_time_or_age(option, given, zone))
-    has_offset = bool(given[5:].strip("0123456789:"))
+    has_offset = bool(clock[4])
     day = from_epoch_micros(last)
-    stamps = [f"{day + timedelta(days=days):%Y-%m-%d}T{given}" for days in (1, 0, -1, -2)]
+    stamps = [f"{day + timedelta(days=days):%Y-%m-%d}T{clock[0]}" for days in (1, 0, -1, -2)]
     candidates = (
         option_micros(option, stamp)
         if has_offset

@@ -20,6 +20,8 @@ LAST = to_epoch_micros(datetime(2026, 9, 14, 15, tzinfo=UTC))
         ("16:30+02:00", "2026-09-14T14:30:00Z"),
         ("23:00-0500", "2026-09-14T04:00:00Z"),
         ("00:30+14:00", "2026-09-14T10:30:00Z"),
+        ("9:00", "2026-09-14T09:00:00Z"),
+        ("24:00", "2026-09-14T00:00:00Z"),
         ("12:00Z", "2026-09-14T12:00:00Z"),
         ("2026-01-01T00:00Z", "2026-01-01T00:00:00Z"),
     ],
@@ -28,7 +30,9 @@ def test_a_time_of_day_is_the_last_one_up_to_a_moment(text, moment):
     assert micros_before("--since", text, LAST) == option_micros("--since", moment)
 
 
-@pytest.mark.parametrize("text", ["24:00", "14:60", "14", "14:00 CET", "2026-09-14T14:00"])
+@pytest.mark.parametrize(
+    "text", ["24:01", "24:00:01", "14:60", "14", "14:00 CET", "2026-09-14T14:00"]
+)
 def test_what_is_none_is_refused_with_the_option(text):
     with pytest.raises(UsageError, match="--since "):
         micros_before("--since", text, LAST)

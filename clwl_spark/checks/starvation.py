@@ -1,7 +1,7 @@
 """Find configuration that keeps messages away from an instance, or captures them on the way."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -10,14 +10,14 @@ from clwl_spark.checks.usage import FlowUsage, Shares, impact_if_used
 from clwl_spark.mq import commands
 from clwl_spark.mq.algorithm.rules import PUT_ENABLED, RESUMED
 from clwl_spark.mq.text.lists import join_names
-from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, PlanKind, QueueType, Via
+from clwl_spark.mq.vocabulary import DEFAULT_MRUC, DEFAULT_WEIGHT, PlanKind, QueueType, Via
 from clwl_spark.routing.paths.caches import stale_columns
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, evidence_in
 from clwl_spark.routing.paths.model import Hop
 from clwl_spark.routing.paths.network import Network
-from clwl_spark.routing.paths.put_plans import alter_queue, describe_queue
+from clwl_spark.routing.paths.put_plans import alter_queue, describe_queue, shares_by_choice
 from clwl_spark.routing.paths.queues import shadowed_instances
-from clwl_spark.rows import Row, group_by
+from clwl_spark.rows import Row, group_by, sum_by
 from clwl_spark.snapshots.sharing_groups import disposition
 from clwl_spark.tables import CLUSTER_CHANNELS, CLUSTER_SENDERS, QUEUE_STATUS, QUEUES
 from clwl_spark.tables import columns as c
@@ -113,7 +113,7 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
     shares: dict[_Setting, Shares] = defaultdict(list)
     starved: dict[_Setting, set[str]] = defaultdict(set)
     for hop, puts in hops:
-        host_count = len({candidate[c.DEST_QMGR] for candidate in hop.candidates})
+        hosts: dict[_Setting, set[str]] = defaultdict(set)
         is_asked = any(put == usage.asked for put, _ in puts)
         stale = stale_columns(usage.network, hop)
         for host, setting in _starving_settings(hop, is_asked=is_asked).items():
@@ -122,9 +122,13 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
             is_stale = (host, column) in stale or (setting.owner.qmgr, column) in stale
             if is_stale or usage.standbys.has(_resolved_name(hop), host):
                 continue
-            # The host would otherwise get an even share.
-            shares[setting] += [(put, share / host_count) for put, share in puts]
-            starved[setting].add(f"{_resolved_name(hop)} on {host}")
+            hosts[setting].add(host)
+        for setting, names in hosts.items():
+            diverted = _diverted_share(hop, names)
+            # A sender that prefers its own instance would not use these hosts anyway.
+            if diverted > 0:
+                shares[setting] += [(put, share * diverted) for put, share in puts]
+                starved[setting] |= {f"{_resolved_name(hop)} on {host}" for host in names}
 
     for setting, puts in shares.items():
         if flows := usage.affected(puts):
@@ -132,6 +136,28 @@ def _setting_findings(usage: FlowUsage, hops: _Hops) -> Iterator[Finding]:
             unused_route = f"from {senders} go to {join_names(starved[setting])}"
             finding = _starved_instance_finding(usage.network, setting, unused_route)
             yield replace(finding, flows=flows)
+
+
+def _diverted_share(hop: Hop, hosts: Collection[str]) -> float:
+    """Return the share that some starved hosts would gain if they were routes like the others."""
+    last = _last_candidate_by_host(hop)
+    routes = [row for row in hop.candidates if row[c.ELIMINATED_BY] is None]
+    restored = [row for row in routes if row[c.DEST_QMGR] not in hosts]
+    heaviest = max(row[c.CLWLWGHT] or DEFAULT_WEIGHT for row in routes)
+    for row in hop.candidates:
+        rule = row[c.ELIMINATED_BY]
+        if row[c.DEST_QMGR] in hosts and rule == last[row[c.DEST_QMGR]][c.ELIMINATED_BY]:
+            # A host that is a route already is starved by its weight.
+            weight = heaviest if rule is None else row[c.CLWLWGHT]
+            restored.append(row | {c.ELIMINATED_BY: None, c.CLWLWGHT: weight})
+    preferred = [row for row in restored if row[c.IS_LOCAL] and row[c.USES_LOCAL]]
+
+    def share_among(candidates: Sequence[Row]) -> float:
+        choices = shares_by_choice(candidates, DEFAULT_MRUC).values()
+        own = (share for rows in choices for row, share in rows if row[c.DEST_QMGR] in hosts)
+        return float(sum(own))
+
+    return share_among(preferred or restored) - share_among(routes)
 
 
 def _starving_settings(hop: Hop, *, is_asked: bool) -> dict[str, _Setting]:
@@ -380,9 +406,16 @@ def _check_unshared_queue(
     ]
     if not alike:
         return None
-    # As one more instance, the queue would get an even share of what reaches the hosts.
+    # As one more instance, the queue would get its weight's share of what reaches the hosts.
+    receivers = usage.network.snapshot.lookup(CLUSTER_CHANNELS, c.QMGR, [qmgr, *hosts])
+    weights = sum_by(
+        (receiver[c.QMGR], receiver[c.CLWLWGHT] or DEFAULT_WEIGHT)
+        for receiver in receivers
+        if receiver[c.CLUSTER] == alike[0][c.CLUSTER]
+    )
+    weights.setdefault(qmgr, DEFAULT_WEIGHT)
     flows = usage.affected(
-        (put, share / (len(hosts) + 1))
+        (put, share * weights[qmgr] / sum(weights.values()))
         for hop, puts in hops
         if hop.place.qmgr in hosts
         for put, share in puts

@@ -91,10 +91,11 @@ class DiagnoseOptions(flags.PeriodOptions):
 
 def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
     """Find why messages do not arrive, from a snapshot, the lake's messages and given files."""
-    from clwl_spark.tools.diagnose.estate import diagnose_snapshot
+    from clwl_spark.tools.diagnose.estate import diagnose_snapshot, known_observer
 
     context = context.during(options.span_in(context.zone))
     snapshot_id = context.snapshot(options.snapshot, options.at)
+    options = replace(options, observer=known_observer(context, snapshot_id, options.observer))
     with options.read_evidence() as files:
         if not options.has_evidence:
             return diagnose_snapshot(context, snapshot_id)

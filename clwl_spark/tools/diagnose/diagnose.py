@@ -19,7 +19,7 @@ from clwl_spark.tools.diagnose.failures import (
     resolve_logged_queues,
 )
 from clwl_spark.tools.diagnose.files import EvidenceFiles
-from clwl_spark.tools.diagnose.logs import log_findings
+from clwl_spark.tools.diagnose.logs import log_findings, with_channels_named
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.diagnose.sources import Estate, PutDiagnosis
 
@@ -102,6 +102,7 @@ def diagnose_evidence(
 
     failed_puts = [*symptom.failures(), *estate.failures]
     logged = log_findings(files.logs, estate.status_of)
+    logged = with_channels_named(logged, files.logs, estate.channels_to)
     failures = [*failed_puts, *browsed_failures(files.browsed)]
     # A finding that has `retry` or is `established` was checked against the definitions. It is
     # downgraded if a queue manager's name in them was only guessed.

@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
 from clwl_spark.lakehouse.validate.findings import risk_findings
 from clwl_spark.mq.read.owners import unconfirmed_names
+from clwl_spark.mq.syntax import addresses_without_default_port
 from clwl_spark.mq.vocabulary import Algorithm
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.engine import Paths
@@ -32,7 +33,16 @@ from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.rows import sum_by
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.tables import GATE_RESULTS, MESSAGES, OBSERVED_ROUTES, SNAPSHOTS, XMITQ_LINKS
+from clwl_spark.tables import (
+    CLUSTER_CHANNELS,
+    CLUSTER_SENDERS,
+    GATE_RESULTS,
+    MESSAGE_CHANNELS,
+    MESSAGES,
+    OBSERVED_ROUTES,
+    SNAPSHOTS,
+    XMITQ_LINKS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.diagnose.diagnose import Symptom, diagnose_evidence
@@ -76,6 +86,15 @@ def diagnose_snapshot(
 
     key = ("diagnose", snapshot_id, asked, context.settings.exit, context.settings.algorithm)
     return context.cached(key, (*ACCOUNT_TABLES, GATE_RESULTS.name), compute)
+
+
+def known_observer(context: Context, snapshot_id: str | None, observer: str | None) -> str | None:
+    """Return the snapshot's spelling of a queue manager that the user has typed in another case."""
+    if not (snapshot_id and observer):
+        return observer
+    defined = open_network(context.lake, snapshot_id).defined
+    alike = [qmgr for qmgr in defined if qmgr.upper() == observer.upper()]
+    return alike[0] if len(alike) == 1 else observer
 
 
 def examine_estate(
@@ -133,6 +152,7 @@ def examine_estate(
         paths=paths,
         find_stored=StoredFailures(context.lake).like,
         status_of=_current_status(context, paths.network, files),
+        channels_to=partial(_channels_to, paths.network),
         guesses=guesses,
         split=split,
         applications=checks.history.applications,
@@ -279,6 +299,30 @@ def _open_network(context: Context, snapshot_id: str | None, files: EvidenceFile
     # XMITQ_LINKS is not part of a snapshot, so it is taken from the lake.
     tables = {**content.tables, XMITQ_LINKS.name: lake.in_memory(XMITQ_LINKS.name)}
     return open_network(MemoryTables(lake.spark, tables=tables), name)
+
+
+def _channels_to(network: Network, qmgr: str, addresses: set[str]) -> set[str]:
+    """Return the channels with one of these addresses that a queue manager, or any, can start."""
+    snapshot = network.snapshot
+    columns = (c.QMGR, c.CHANNEL, c.CONNAME)
+    usable = [
+        (channel, conname)
+        for table in (MESSAGE_CHANNELS, CLUSTER_SENDERS)
+        for owner, channel, conname in snapshot.distinct(table.name, columns)
+        if qmgr in ("", owner)
+    ]
+    # MQ defines a cluster's other senders automatically, from their receivers.
+    receivers = snapshot.distinct(CLUSTER_CHANNELS.name, (*columns, c.CLUSTER))
+    usable += [
+        (channel, conname)
+        for owner, channel, conname, cluster in receivers
+        if not qmgr or (owner != qmgr and cluster in snapshot.clusters(qmgr))
+    ]
+    return {
+        channel
+        for channel, conname in usable
+        if addresses & addresses_without_default_port(conname)
+    }
 
 
 def _current_status(context: Context, network: Network, files: EvidenceFiles) -> StatusLookup:

@@ -9,7 +9,7 @@ common subject are merged later, into the one whose depth is closest to the root
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from operator import attrgetter
@@ -19,9 +19,12 @@ from clwl_spark.mq.evidence.catalog import errno_text, fill_template, reason_cod
 from clwl_spark.mq.evidence.error_logs import ErrorLogs, LogEvent, Order, format_log_time
 from clwl_spark.mq.evidence.log_entries import Log
 from clwl_spark.mq.evidence.passages import Evidence
+from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact
 from clwl_spark.tools.diagnose.authority import authority_findings, merged_values
 
+ChannelLookup = Callable[[str, set[str]], set[str]]
+"""Returns the channels that a queue manager, or with '' any, can start to one of some addresses."""
 StatusLookup = Callable[[str, str], str | None]
 """Returns the status of a queue manager's message channel: '' = not captured, None = no channel."""
 
@@ -89,6 +92,34 @@ def log_findings(logs: ErrorLogs, status_of: StatusLookup) -> Iterator[Finding]:
 
     yield from authority_findings(denials.values(), is_old)
     yield from _first_failure_findings(logs)
+
+
+def with_channels_named(
+    findings: Iterable[Finding], logs: ErrorLogs, channels_to: ChannelLookup
+) -> Iterator[Finding]:
+    """Yield the findings. One that has only an address names the channels with that CONNAME.
+
+    Its impact stays, because a client can connect to the same address.
+    """
+    events = {event.evidence: event for event in logs.events.values()}
+    for finding in findings:
+        event = events[finding.evidence[0]] if finding.kind in _ADDRESS_ERRORS else None
+        channels = set[str]()
+        if event and not _is_named(event):
+            channels = channels_to(event.qmgr, _addresses(event))
+        if not channels:
+            yield finding
+            continue
+        summary = f"{finding.summary} That address is in the CONNAME of {join_names(channels)}."
+        name = min(channels) if len(channels) == 1 else finding.object
+        yield replace(finding, object=name, summary=summary)
+
+
+def _addresses(event: LogEvent) -> set[str]:
+    """Return an entry's remote end as a CONNAME would have it, without the default port."""
+    ports = re.findall(r"\((\d+)\)", event.values.get("host", ""))
+    port = f"({ports[-1]})" if ports else ""
+    return {f"{host}{port}".removesuffix("(1414)") for host in _host_names(event)}
 
 
 def _standalone_findings(logs: ErrorLogs) -> Iterator[Finding]:

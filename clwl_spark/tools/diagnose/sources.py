@@ -10,7 +10,7 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import percent
 from clwl_spark.rows import json_list
 from clwl_spark.tools.diagnose.failures import Failure, FindStored, none_stored
-from clwl_spark.tools.diagnose.logs import StatusLookup
+from clwl_spark.tools.diagnose.logs import ChannelLookup, StatusLookup
 from clwl_spark.tools.diagnose.result import Diagnosis, Examined, Guesses
 
 if TYPE_CHECKING:
@@ -146,6 +146,7 @@ class Estate:
     found: Diagnosis = field(default_factory=lambda: Diagnosis((), Examined()))
     paths: "Paths | None" = None
     status_of: StatusLookup = field(default_factory=lambda: lambda _qmgr, _channel: None)
+    channels_to: ChannelLookup = field(default_factory=lambda: lambda _qmgr, _addresses: set())
     events: Sequence[Finding] = ()
     failures: Sequence[Failure] = ()
     find_stored: FindStored = field(default_factory=lambda: none_stored)

@@ -26,7 +26,7 @@ from clwl_spark.spark.filesystem.locations import without_secrets
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.diagnose.diagnose import Symptom, check_recognized, diagnose_evidence
-from clwl_spark.tools.diagnose.estate import diagnose_snapshot, examine_estate
+from clwl_spark.tools.diagnose.estate import diagnose_snapshot, examine_estate, known_observer
 from clwl_spark.tools.diagnose.files import evidence_files
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.explain import command as explain
@@ -244,7 +244,7 @@ class _UploadDiagnosis:
 def _diagnose_uploads(context: Context, evidence: queries.Evidence) -> _UploadDiagnosis:
     snapshot_id = context.snapshot(evidence.snapshot)
     # This is the queue manager of the files that do not name their own.
-    observer = evidence.qmgr or None
+    observer = known_observer(context, snapshot_id, evidence.qmgr or None)
     uploads = [(file.name, file.content) for file in evidence.files]
     with evidence_files((), observer, uploads=uploads) as files:
         estate = examine_estate(context, snapshot_id, files, observer)

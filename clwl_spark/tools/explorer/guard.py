@@ -6,11 +6,12 @@ import secrets
 import socket
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from html import escape
 from http import HTTPStatus
 from typing import Final, Self
 
 from fastapi import Request
-from fastapi.responses import JSONResponse, RedirectResponse, Response
+from fastapi.responses import HTMLResponse, JSONResponse, RedirectResponse, Response
 from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
@@ -30,6 +31,26 @@ _HEADERS: Final = {
     "Referrer-Policy": "same-origin",
     "X-Content-Type-Options": "nosniff",
 }
+_SIGN_IN_POLICY: Final = (
+    "default-src 'none'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
+)
+_SIGN_IN: Final = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>Sign in · clwl</title>
+<main>
+<h1>This explorer needs its access token</h1>
+<p>{problem}The token follows <code>token=</code> in the URL that <code>clwl serve</code> printed.
+Ask the person who started it.</p>
+<form action="./">{fields}
+<label>Token <input name="token" type="password" required autofocus></label>
+<button>Open the page</button>
+</form>
+</main>
+</html>
+"""
 
 
 def error_response(status: int, message: str) -> JSONResponse:
@@ -107,7 +128,9 @@ class Guard:
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                MutableHeaders(scope=message).update(_HEADERS)
+                headers = MutableHeaders(scope=message)
+                for name, value in _HEADERS.items():
+                    headers.setdefault(name, value)
             await send(message)
 
         # Each check returns a response that ends the request, or None to let it pass.
@@ -145,13 +168,15 @@ class Guard:
         bearer = request.headers.get("authorization", "").removeprefix("Bearer ")
         presented = in_url or bearer or request.cookies.get(cookie, "")
         if not secrets.compare_digest(presented.encode(), token.encode()):
-            return self._unauthorized()
+            return self._unauthorized(request)
         return self._move_token_to_cookie(request, cookie, token) if in_url else None
 
     @staticmethod
-    def _unauthorized() -> Response:
+    def _unauthorized(request: Request) -> Response:
         message = "missing or wrong token; open the URL that clwl serve printed"
-        response = error_response(HTTPStatus.UNAUTHORIZED, message)
+        response: Response = error_response(HTTPStatus.UNAUTHORIZED, message)
+        if request.scope["path"] == "/" and "text/html" in request.headers.get("accept", ""):
+            response = _sign_in_page(request)
         response.headers["WWW-Authenticate"] = "Bearer"
         return response
 
@@ -161,6 +186,20 @@ class Guard:
         redirect = RedirectResponse(f"./?{query}" if query else "./", HTTPStatus.SEE_OTHER)
         redirect.set_cookie(cookie, token, httponly=True, samesite="lax")
         return redirect
+
+
+def _sign_in_page(request: Request) -> Response:
+    """Ask for the token. The form passes on the link's parameters, so that it opens that view."""
+    parameters = request.query_params
+    fields = "".join(
+        f'<input type="hidden" name="{escape(name)}" value="{escape(value)}">'
+        for name, value in parameters.multi_items()
+        if name != "token"
+    )
+    problem = "That token is not valid. " if parameters.get("token") else ""
+    page = _SIGN_IN.format(problem=problem, fields=fields)
+    headers = {"Content-Security-Policy": _SIGN_IN_POLICY}
+    return HTMLResponse(page, HTTPStatus.UNAUTHORIZED, headers)
 
 
 def _check_size(request: Request) -> Response | None:

@@ -235,23 +235,8 @@ def _unhealthy_channels(context: Context, objects: Inventory) -> list[Row]:
 
 
 def _still_sending(objects: Inventory, statuses: list[Row]) -> list[Row]:
-    """Drop the statuses of CLUSSDRs that do not exist after a simulated end of a queue manager.
-
-    The simulation leaves its own senders as they were. It also makes everyone retry each of its
-    receivers, even from outside that receiver's cluster.
-    """
-    ended = objects.index.ended
-
-    def exists(status: Row) -> bool:
-        if status[c.REMOTE_QMGR] not in ended:
-            return True
-        return any(
-            receiver[c.CHANNEL] == status[c.CHANNEL]
-            and status[c.QMGR] in objects.members.get(receiver[c.CLUSTER], ())
-            for receiver in objects.receivers.get(status[c.REMOTE_QMGR], ())
-        )
-
-    return [status for status in statuses if status[c.QMGR] not in ended and exists(status)]
+    """Drop the statuses of a queue manager that a change has ended, which stay as they were."""
+    return [status for status in statuses if status[c.QMGR] not in objects.index.ended]
 
 
 def _point_to_point(context: Context, objects: Inventory) -> list[Row]:

@@ -331,7 +331,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "charts": [
             {
                 "name": str,
-                "drawing": list,
+                **_all(list, "drawing narrow_drawing"),
                 "shares": [
                     {
                         **_all(str, "host? starts_at ends_at reason"),
@@ -346,7 +346,7 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         ],
         "compared": int,
     },
-    "traffic/grid": {"drawing?": list, "notes": [str]},
+    "traffic/grid": {"drawing?": list, "narrow_drawing?": list, "notes": [str]},
     "traffic/messages": {
         "messages": [
             {

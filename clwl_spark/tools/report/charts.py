@@ -53,6 +53,7 @@ def _chart_json(history: QueueHistory) -> Row:
     return {
         "name": history.name,
         "drawing": draw_history(history),
+        "narrow_drawing": draw_history(history, is_narrow=True),
         "shares": json_list(episodes[:_MAX_EPISODES]),
         "share_count": len(episodes),
     }

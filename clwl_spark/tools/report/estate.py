@@ -35,10 +35,11 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 
-STATES: Final = ("harm", "warn", "affected", "unknown", "ok", "unused")
+STATES: Final = ("harm", "unreachable", "warn", "affected", "unknown", "ok", "unused")
 """Worst first. `affected` is not a cause, but has a channel that is down or puts that fail.
 
-`unused` is a channel that is down, but that no known put needs.
+`unreachable` is a queue manager that is retried, and to which no channel runs. `unused` is a
+channel that is down, but that no known put needs.
 """
 _DOWN_STATES: Final = {Impact.HARM: "harm", Impact.UNUSED: "unused"}
 _UNHEALTHY: Final = [status for status, tier in STATUS_TIERS.items() if tier > 1]
@@ -173,7 +174,7 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
     channels = _rated_by_findings([*senders, *map(cluster_sender_row, objects.unhealthy)], findings)
     channels.sort(key=worst_state_first)
     group_of = _group_qmgrs(objects, network, senders)
-    states = _worst_state_by_qmgr(network, group_of, findings, channels)
+    states = _worst_state_by_qmgr(network, group_of, findings, channels, _retried(objects, senders))
     members = _members_by_group(objects, group_of, states)
     return EstateMap(
         objects.snapshot_id,
@@ -183,6 +184,17 @@ def map_estate(objects: Inventory, network: Network, findings: Sequence[Finding]
         links=_group_links(group_of, channels),
         channels=channels,
     )
+
+
+def _retried(objects: Inventory, senders: Sequence[Row]) -> dict[str, str]:
+    """Return the state of each queue manager that some channel retries."""
+    retried = [*senders, *map(cluster_sender_row, objects.unhealthy)]
+    names = {channel[c.DEST_QMGR] for channel in retried if channel[c.STATUS] == "RETRYING"}
+    to_names = pc.field(c.REMOTE_QMGR).isin(pa.array(names, pa.string()))
+    statuses = objects.rows(CHANNEL_STATUS, IS_SENDER & to_names)
+    channels = [*senders, *map(cluster_sender_row, statuses)]
+    reached = {channel[c.DEST_QMGR] for channel in channels if channel[c.STATUS] == "RUNNING"}
+    return {qmgr: "warn" if qmgr in reached else "unreachable" for qmgr in names}
 
 
 def worst_state_first(row: Row) -> int:
@@ -270,13 +282,18 @@ def _group_qmgrs(objects: Inventory, network: Network, senders: Iterable[Row]) -
 
 
 def _worst_state_by_qmgr(
-    network: Network, qmgrs: Collection[str], findings: Sequence[Finding], channels: Sequence[Row]
+    network: Network,
+    qmgrs: Collection[str],
+    findings: Sequence[Finding],
+    channels: Sequence[Row],
+    retried: Mapping[str, str],
 ) -> dict[str, str]:
     # A queue manager whose channel status was not ingested is at best unknown.
     states = {qmgr: "ok" if network.has_status(qmgr) else "unknown" for qmgr in qmgrs}
     # A mark is a queue manager and a state. A channel that is down marks its sender, and each queue
     # manager keeps its worst mark.
     marks = [(channel[c.QMGR], "affected") for channel in _down_channels(channels)]
+    marks += retried.items()
     for finding in findings:
         marks += _marks_of_finding(finding)
     for qmgr, state in marks:

@@ -11,6 +11,8 @@ from typing import Final, NamedTuple
 
 from clwl_spark.cli.screen.terminal import printable
 
+NARROW_WIDTH: Final = 330
+"""The width that a phone's screen leaves for a drawing."""
 _FONT_SIZE: Final = 11
 _NARROW_CHARACTER: Final = 4.5
 

@@ -103,7 +103,8 @@ class WhatIfOptions(flags.ReplayOptions):
     )
     end: str | datetime | None = flag(
         "--end TIME",
-        "Undo the change at this timestamp or time of day. By default, it stays.",
+        "Undo the change at this timestamp or time of day, or after a duration such as 4h from "
+        "--start. By default, it stays.",
         panel="Period",
     )
 

@@ -23,7 +23,16 @@ from clwl_spark.rows import Row
 from clwl_spark.tools.assertions.intent import declared_limits
 from clwl_spark.tools.shared.loads.scenarios import Gauge
 from clwl_spark.tools.shared.loads.traffic import hourly_puts
-from clwl_spark.tools.shared.svg import Element, bold, document, element, measure, text_at, wrapped
+from clwl_spark.tools.shared.svg import (
+    NARROW_WIDTH,
+    Element,
+    bold,
+    document,
+    element,
+    measure,
+    text_at,
+    wrapped,
+)
 from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid, compute_grid
 
 _USUAL_COLUMNS: Final = 12
@@ -37,6 +46,7 @@ _LEAST_CELL_WIDTH: Final = 60
 _LEAST_WIDTH: Final = 620
 _RISK_KEY_WIDTH: Final = 150
 _LINE: Final = 15
+_MAX_LINES: Final = 12
 _SLANT: Final = 40
 _TIGHT: Final = 0.8
 """The fraction of a limit from which little headroom is left."""
@@ -63,7 +73,11 @@ class GridChart:
     def to_json(self) -> Row:
         if not self.grid:
             return {"drawing": None, "notes": []}
-        return {"drawing": draw_grid(self.grid, self.zone), "notes": self.grid.notes}
+        return {
+            "drawing": draw_grid(self.grid, self.zone),
+            "narrow_drawing": _Drawing(self.grid, self.zone, is_narrow=True).draw(),
+            "notes": self.grid.notes,
+        }
 
 
 def report_grid(context: Context, paths: Paths | None = None, *, is_asked_for: bool) -> GridChart:
@@ -150,9 +164,12 @@ def _failure_text(failure: Outage | None) -> str:
 
 
 class _Drawing:
-    """Draws from top to bottom. `top` is where the next part begins."""
+    """Draws from top to bottom. `top` is where the next part begins.
 
-    def __init__(self, grid: LoadGrid, zone: tzinfo) -> None:
+    A narrow grid still scrolls sideways, but its sentences and its key fit on a phone's screen.
+    """
+
+    def __init__(self, grid: LoadGrid, zone: tzinfo, *, is_narrow: bool = False) -> None:
         self.grid = grid
         self.zone = zone
         failures = _shown_failures(grid)
@@ -182,7 +199,8 @@ class _Drawing:
         overhang = slanted * cos(radians(_SLANT))
         words = max(map(measure, self.overloads.values())) * 1.1 + 16
         least = _LEAST_WIDTH + (_RISK_KEY_WIDTH if grid.risk_text else 0)
-        self.width = max(self.right + max(overhang, words), least)
+        self.width = max(self.right + max(overhang, words), NARROW_WIDTH if is_narrow else least)
+        self.text_width = NARROW_WIDTH if is_narrow else self.width
         self.top = 0.0
 
     def draw(self) -> Element:
@@ -195,8 +213,7 @@ class _Drawing:
         )
         verdict = grid.overload_text or grid.risk_text or calm
         verdict = verdict[0].upper() + verdict[1:]
-        self.top = _LINE
-        parts = [text_at(0, self.top, bold(title), font_size=13)]
+        parts = [*self._paragraph(title, font_weight="bold")]
         parts += self._paragraph(verdict, fill=_RED if grid.overload_text else "currentColor")
         parts += self._headings()
         for failure, cells in self.rows.items():
@@ -206,7 +223,7 @@ class _Drawing:
         return document(parts, self.width, self.top + 6, f"{title}. {verdict}")
 
     def _paragraph(self, text: str, **style: str | float) -> Iterator[Element]:
-        for line in wrapped(text, self.width, 4):
+        for line in wrapped(text, self.text_width, _MAX_LINES):
             self.top += _LINE
             yield text_at(0, self.top, line, **style)
 
@@ -294,6 +311,9 @@ class _Drawing:
         left = 0.0
         kinds = [kind for kind in _FILLS if kind != _AT_RISK or self.grid.risk_text]
         for kind in kinds if self.grid.limits else (_RISES, _CALM):
+            if left + 14 + measure(kind) > self.text_width:
+                left = 0.0
+                self.top += _LINE
             colour, opacity = _FILLS[kind]
             yield element(
                 "rect",
@@ -307,7 +327,7 @@ class _Drawing:
             yield text_at(left + 14, self.top, kind)
             left += measure(kind) + 26
         if self.has_estimates:
-            yield text_at(left, self.top, "≈ estimate")
+            yield from self._paragraph("≈ estimate")
 
     def _scope(self) -> str:
         """Describe what was tried, and what the drawing leaves out."""

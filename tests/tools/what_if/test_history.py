@@ -63,6 +63,16 @@ def test_another_instance_would_have_saved_every_message(day):
     assert result.verdict == "ok"
 
 
+def test_a_rehearsal_is_judged_by_what_it_adds_and_can_have_a_duration(day):
+    result = day.what_if_history("ALTER QLOCAL(LOANS) CLWLPRTY(1) ON WEST", start="7:00", end="30m")
+    assert result.to_json()["applies"] == {
+        "since": "2026-09-14T07:00:00Z",
+        "until": "2026-09-14T07:30:00Z",
+    }
+    assert counts(result, "after") == counts(result, "before") == (120, 25, 0, 35)
+    assert result.verdict == "ok"
+
+
 def test_an_empty_period_is_unknown(day):
     assert day.what_if_history(ENABLE, since="2026-09-20").verdict == "unknown"
 

@@ -128,7 +128,8 @@ def _advance(
     """Turn each copy of a series' first put into the put at `index` in that series."""
     columns = dict(zip(firsts.column_names, firsts.columns, strict=True))
     # Generated identifiers and defaults fill only the values that the row does not give.
-    identifiers = _identifiers(series.number, index, series.per_open, series.per_group)
+    start = firsts[c.PUT_TIME].cast(pa.int64()).fill_null(0).to_numpy()
+    identifiers = _identifiers(series.number, start, index, series.per_open, series.per_group)
     for column, fallback in {**identifiers, **defaults}.items():
         columns[column] = pc.fill_null(firsts[column], fallback)
     delays = (index * series.interval_micros).astype("timedelta64[us]")
@@ -138,15 +139,16 @@ def _advance(
 
 
 def _identifiers(
-    number: Longs, index: Longs, per_open: Longs, per_group: Longs
+    number: Longs, start: Longs, index: Longs, per_open: Longs, per_group: Longs
 ) -> dict[str, pa.Array]:
     """Generate the message_id, open_id, group_id and logical_order of a series' puts.
 
-    Each array has an element per put: its series' number, its index in the series, and how many
-    puts of that series share an open and a group.
+    Each array has an element per put: its series' number and start, its index in the series, and
+    how many puts of that series share an open and a group.
     """
-    pairs = zip(number.tolist(), index.tolist(), strict=True)
-    message_keys = [b"message|%d|%d" % pair for pair in pairs]
+    # Each day's file numbers its series from 1, so only the start keeps the days' IDs apart.
+    places = zip(number.tolist(), start.tolist(), index.tolist(), strict=True)
+    message_keys = [b"message|%d|%d|%d" % place for place in places]
     groups = _open_or_group_numbers(number, index, per_group).dictionary_encode()
     group_keys = [b"group|%d" % group for group in groups.dictionary.to_pylist()]
     return {

@@ -303,9 +303,12 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
         for qmgr, name in snapshot.distinct(table, (c.QMGR, column)):
             owners[kind, name].add(qmgr)
     clusters: dict[str, set[str]] = defaultdict(set)
-    for qmgr, cluster in snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CLUSTER)):
+    channel_clusters: dict[tuple[str, str], set[str]] = defaultdict(set)
+    receivers = snapshot.distinct(CLUSTER_CHANNELS.name, (c.QMGR, c.CHANNEL, c.CLUSTER))
+    for qmgr, channel, cluster in receivers:
         if cluster:
             clusters[qmgr].add(cluster)
+            channel_clusters[qmgr, channel].add(cluster)
     ends = channel_ends(snapshot)
     get_disabled = snapshot.distinct("queues", (c.QMGR, c.QUEUE), lambda col: col(c.QGET) != "")
     return SnapshotOutline(
@@ -314,6 +317,7 @@ def _outline_objects(snapshot: Snapshot) -> SnapshotOutline:
         clusters=dict(clusters),
         ends=ends,
         unreadable=frozenset(get_disabled),
+        channel_clusters=dict(channel_clusters),
     )
 
 

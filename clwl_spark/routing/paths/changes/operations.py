@@ -166,6 +166,7 @@ class SnapshotOutline:
     Attributes:
         owners: (kind, name) -> the queue managers that define it; for a channel, as a CLUSRCVR.
         clusters: by queue manager.
+        channel_clusters: by queue manager and CLUSRCVR.
         senders: the status of each CLUSSDR that has one.
         receiving: (queue manager, channel) -> other ends of the CLUSRCVR's instances; '' = unknown.
         ends: the channels that are not cluster channels.
@@ -179,6 +180,18 @@ class SnapshotOutline:
     receiving: Mapping[tuple[str, str], set[str]] = field(default_factory=dict)
     ends: ChannelEnds = field(default_factory=dict)
     unreadable: frozenset[tuple[str, str]] = frozenset()
+    channel_clusters: Mapping[tuple[str, str], set[str]] = field(default_factory=dict)
+
+    def senders_to(self, qmgr: str, channel: str) -> list[str]:
+        """Return the peers that can use a CLUSRCVR, which on a gateway are only some of them."""
+        clusters = self.channel_clusters.get((qmgr, channel))
+        return [
+            peer
+            for peer in self.cluster_peers(qmgr)
+            if clusters is None
+            or not clusters.isdisjoint(self.clusters[peer])
+            or SenderKey(peer, channel, qmgr) in self.senders
+        ]
 
     def cluster_peers(self, qmgr: str, only: str = "") -> list[str]:
         """Return the other queue managers that share a cluster with this one, or `only` one."""
@@ -359,7 +372,7 @@ def _set_receiver_status(
 ) -> None:
     """Make the senders retry or run. A CLUSSDR in a worse state, such as STOPPED, keeps it."""
     draft.receivers[owner, change.channel] = change.status
-    senders = outline.cluster_peers(owner)
+    senders = outline.senders_to(owner, change.channel)
     header = f"CHANNEL({change.channel}) CHLTYPE(CLUSRCVR)"
     connected = outline.receiving.get((owner, change.channel), set())
     for partner in sorted(connected.union(senders)):
@@ -381,8 +394,8 @@ def _end_qmgr(change: QmgrDown, outline: SnapshotOutline, draft: ChangeTexts) ->
         for (kind, name), owners in outline.owners.items()
         if kind == "channel" and change.qmgr in owners
     )
-    for sender in outline.cluster_peers(change.qmgr):
-        for channel in channels:
+    for channel in channels:
+        for sender in outline.senders_to(change.qmgr, channel):
             if draft.sender_tier(sender, channel, change.qmgr) < STATUS_TIERS[_RETRYING]:
                 draft.set_sender_status(sender, channel, change.qmgr, _RETRYING)
 

@@ -60,13 +60,14 @@ export function lastSnapshot(until) {
   return (!Number.isNaN(end) && (startedBefore(end).at(-1) ?? startedBefore(Infinity)[0])) || lake.latest;
 }
 
-/** The snapshot of every page. A period overrules a chosen one that was not in force during it, except in a comparison of two. */
-export function currentSnapshot(now) {
-  const last = lastSnapshot(now.until || now.as_of);
-  if (!(now.since || now.until) || (now.view === "changes" && now.base)) return now.snapshot || last;
+/** The snapshot of every page: the chosen one, or else the period's last. */
+export const currentSnapshot = (now) => now.snapshot || lastSnapshot(now.until || now.as_of);
+
+/** Whether a snapshot was in force at some time of the selected period. */
+export function wasInForce(snapshot, now) {
   const replaced = startedBefore(parseTime(now.since) + 1).slice(0, -1);
   const started = startedBefore(parseTime(now.until) || Infinity);
-  return started.includes(now.snapshot) && !replaced.includes(now.snapshot) ? now.snapshot : last;
+  return snapshot === lastSnapshot(now.until) || (started.includes(snapshot) && !replaced.includes(snapshot));
 }
 
 /** An update after which the URL means the same when the lake has grown. */

@@ -1,6 +1,8 @@
 // What each source covers, and its holes, as lanes below the timeline.
 import { h } from "./dom.js";
 import { capitalised, counted, time } from "./text.js";
+import { disclosure } from "./widgets.js";
+import { iso } from "./zone.js";
 
 const KINDS = { feed: ["Feed", "feed"], definitions: ["Definitions", "queue manager"], status: ["Status", "sender"] };
 const LANES_WITH_HOLES = 3;
@@ -44,24 +46,29 @@ function lane(kind, sources, scale) {
   const listed = `${names.slice(0, NAMED).join(", ")}${names.length > NAMED ? ` and ${names.length - NAMED} more` : ""}`;
   const place = (start, end) => scale.place(start, Math.min(end, scale.end) - start);
   const holes = [...new Map(sources.flatMap(holesOf).map((hole) => [`${hole.since} ${hole.until}`, hole])).values()];
-  const describe = (hole) => `From ${time(hole.since)}${hole.until ? ` until ${time(hole.until)}` : ""}: ${hole.reason}. ${capitalised(hole.remedy)}.`;
+  const covered = coveredTimes(sources.flatMap((source) => source.periods));
+  const during = (start, end) => `from ${time(iso(start))}${end < Infinity ? ` until ${time(iso(end))}` : " on"}`;
+  const describe = (hole) => `Hole ${during(startOf(hole), endOf(hole))}: ${hole.reason}. ${capitalised(hole.remedy)}.`;
   const summary = `${title} of ${listed}: ${holes.length ? counted(holes.length, "hole") : "no holes"}`;
-  return h("div.lane", { role: "img", "aria-label": [summary, ...holes.slice(0, NAMED).map(describe)].join(". "), title: summary },
-    h("p", {}, title),
-    h("div", {},
-      coveredTimes(sources.flatMap((source) => source.periods)).map(({ start, end }) => h("i.fill.covered", { style: place(start, end) })),
+  const drawing = h("span.lane", { role: "img", "aria-label": summary, title: summary },
+    h("span", {}, title),
+    h("span.track", {},
+      covered.map(({ start, end }) => h("i.fill.covered", { style: place(start, end) })),
       holes.map((hole) => h("i.fill.hole", { style: place(startOf(hole), endOf(hole)), title: describe(hole) })),
       h("span", {}, label)));
+  return disclosure(summary, false, drawing, h("ul.plain", {},
+    covered.map(({ start, end }) => h("li", {}, `${capitalised(listed)}: covered ${during(start, end)}.`)),
+    holes.map((hole) => h("li", {}, describe(hole)))));
 }
 
-/** Draw a few lanes for each kind of source. Where they merge sources, each can be shown by itself. */
+/** Draw a few lanes for each kind of source. A lane opens to list its times. Where they merge sources, each can be shown by itself. */
 export function coverageLanes(periods, scale) {
   const kinds = Object.keys(KINDS).map((kind) => [kind, sourcesOf(periods, kind, scale)]);
   const lanes = kinds.flatMap(([kind, sources]) => grouped(sources).map((group) => lane(kind, group, scale)));
   const total = kinds.reduce((sum, [, sources]) => sum + sources.length, 0);
   const each = () => kinds.flatMap(([kind, sources]) => sources.map((source) => lane(kind, [source], scale)));
   return lanes.length > 0 && h("div.coverage", { role: "group", "aria-label": "Coverage" }, lanes,
-    total > lanes.length && h("details", {}, h("summary", {}, `Each of the ${total} sources`), h("div.each", { tabindex: "0" }, each())));
+    total > lanes.length && disclosure("Each source", false, h("span.all", {}, `Each of the ${total} sources`), h("div.each", {}, each())));
 }
 
 export const coverageKey = (periods) => periods.length > 0 && [

@@ -3,7 +3,7 @@
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
 import { reviewPanel } from "./review.js";
-import { NO_PERIOD, go } from "./state.js";
+import { go } from "./state.js";
 import { counted } from "./text.js";
 import { column, command, loaded, operands, qmgrLink, table } from "./widgets.js";
 
@@ -20,7 +20,7 @@ export function diffPage(now, snapshot) {
   const picker = h("select", { "aria-label": "Compare with", onchange: (event) => go({ snapshot, base: event.target.value }) }, options);
   const body = [
     h("div.heading", {}, h("h1", {}, h("span.muted", {}, "Changes from "), before, h("span.muted", {}, " to "), after), h("label", {}, `Compare ${snapshot} with `, picker)),
-    loaded(use("diff/review", { before, after }), (x) => reviewPanel(x, { ...NO_PERIOD, snapshot: after }), "Comparing the flows of the two snapshots…"),
+    loaded(use("diff/review", { before, after }), (x) => reviewPanel(x, { snapshot: after }), "Comparing the flows of the two snapshots…"),
     loaded(use("diff", { before, after }), ({ objects }) => table("Changed objects", [
       column("Change", "change"), column("Queue manager", "location", (x) => (x.location === x.qmgr ? qmgrLink(x.qmgr) : x.location)), column("Object", "text"),
     ], objects, { most: 25, note: counted(objects.length, "object") }) ?? h("p.lead", {}, "The two snapshots have the same topology.")),

@@ -29,7 +29,7 @@ export function svg(tag, attributes = {}, ...children) {
   return build(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 }
 
-const identity = (element) => element.getAttribute("aria-label") ?? element.textContent;
+const identity = (element) => element.getAttribute("aria-label") ?? element.getAttribute("name") ?? element.textContent;
 
 /** Replace an element's content, and keep the keyboard focus on the same control. */
 export function fill(element, ...children) {

@@ -29,7 +29,9 @@ async function diagnose({ text, qmgr }) {
   if (!all.length) throw new Error("paste some text or choose a file first");
   if (all.reduce((sum, x) => sum + x.size, 0) > MOST_BYTES) throw new Error("the evidence is larger than 20 MiB; compress it, or use clwl diagnose");
   const uploads = await Promise.all(all.map(async (x) => ({ name: x.name, content: await encoded(x) })));
-  return post("diagnose", { files: uploads, qmgr: qmgr.trim(), snapshot: currentSnapshot(state()) });
+  // A copy of a file would count its dead letters twice.
+  const distinct = uploads.filter((upload) => upload === uploads.find((other) => other.content === upload.content));
+  return post("diagnose", { files: distinct, qmgr: qmgr.trim(), snapshot: currentSnapshot(state()) });
 }
 
 function answer(diagnosis) {
@@ -55,19 +57,27 @@ export function evidencePage(snapshot) {
   return { body, command: command("diagnose", "--snapshot", snapshot, "evidence") };
 }
 
+function choose(chosen) {
+  [files, last] = [chosen, null];
+  byId("evidence").elements.files.value = "";
+  fill(byId("chosen"), files.map((x) => h("li", {}, h("code", {}, x.name),
+    h("button.quiet", { type: "button", "aria-label": `Remove ${x.name}`, onclick: () => choose(files.filter((y) => y !== x)) }, "✕"))));
+  redraw();
+}
+
+function add(chosen) {
+  const isNew = (file) => !files.some((other) => ["name", "size", "lastModified"].every((key) => other[key] === file[key]));
+  choose([...files, ...chosen.filter(isNew)]);
+  byId("evidence").requestSubmit();
+}
+
+export function dropEvidence(dropped) {
+  if (state().view !== "diagnose") go({ ...NO_SELECTION, view: "diagnose" });
+  add(dropped);
+}
+
 export function startEvidence() {
   const form = byId("evidence");
-  const choose = (chosen) => {
-    [files, last] = [chosen, null];
-    form.elements.files.value = "";
-    fill(byId("chosen"), files.map((x) => h("li", {}, h("code", {}, x.name),
-      h("button.quiet", { type: "button", "aria-label": `Remove ${x.name}`, onclick: () => choose(files.filter((y) => y !== x)) }, "✕"))));
-    redraw();
-  };
-  const add = (chosen) => {
-    choose([...files, ...chosen]);
-    form.requestSubmit();
-  };
   onSubmit(form, async (fields) => {
     const own = (last = { snapshot: currentSnapshot(state()) });
     redraw();
@@ -76,13 +86,6 @@ export function startEvidence() {
   });
   // A verdict must not stay next to evidence that it is not about.
   form.addEventListener("input", ({ target }) => (target.type === "file" ? add([...target.files]) : choose(files)));
-  addEventListener("dragover", (event) => event.dataTransfer.types.includes("Files") && event.preventDefault());
-  addEventListener("drop", (event) => {
-    if (!event.dataTransfer.files.length) return;
-    event.preventDefault();
-    if (state().view !== "diagnose") go({ ...NO_SELECTION, view: "diagnose" });
-    add([...event.dataTransfer.files]);
-  });
 }
 
 /** Return the side panel for a reason code or a log message's ID, and its selection on the map. */

@@ -1,16 +1,19 @@
 // The charts of the hosts' arrivals, and of their load under failures. The server lays them out, as it does for a notebook.
 
 import { currentSnapshot, use } from "./api.js";
-import { h, svg } from "./dom.js";
-import { SAVED, show, state } from "./state.js";
+import { h, onSubmit, svg } from "./dom.js";
+import { SAVED, redraw, show, state } from "./state.js";
 import { count, counted, percent, time } from "./text.js";
-import { column, command, disclosure, loaded, numberColumn, objectLink, periodOptions, qmgrColumn, table } from "./widgets.js";
+import { column, command, disclosure, keptForm, loaded, numberColumn, objectLink, periodOptions, qmgrColumn, table } from "./widgets.js";
 
 const element = ([tag, attributes, children]) => svg(tag, attributes, children.map((child) => (typeof child === "string" ? child : element(child))));
 
-/** A drawing scrolls sideways where shrinking would make it unreadable. */
-function scrolling(drawing, name) {
-  const drawn = element(drawing);
+const PHONE = matchMedia("(max-width: 720px)");
+PHONE.addEventListener("change", redraw);
+
+/** A phone gets the narrow layout. A drawing scrolls sideways where shrinking would make it unreadable. */
+function scrolling({ drawing, narrow_drawing: narrow }, name) {
+  const drawn = element(PHONE.matches ? narrow : drawing);
   drawn.style.minWidth = `${0.9 * drawn.getAttribute("width")}px`;
   return h("div.sideways", { tabindex: "0", role: "group", "aria-label": name }, drawn);
 }
@@ -24,7 +27,7 @@ function sharesTable({ name, shares, share_count: total }) {
 }
 
 export const hostChart = (chart) =>
-  h("div.chart", {}, scrolling(chart.drawing, `Chart of ${chart.name}`), disclosure(`Shares of ${chart.name}`, false, "As a table", sharesTable(chart)));
+  h("div.chart", {}, scrolling(chart, `Chart of ${chart.name}`), disclosure(`Shares of ${chart.name}`, false, "As a table", sharesTable(chart)));
 
 /** The charts of the period's main queues. */
 export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared }) => charts.length > 0 &&
@@ -34,19 +37,17 @@ export const mainCharts = () => loaded(use("traffic/hosts"), ({ charts, compared
 
 const SWEPT = { "queue-managers": "queue manager", channels: "channel", clusters: "cluster" };
 
-function sweepForm(now) {
-  const onsubmit = (event) => {
-    event.preventDefault();
-    show(Object.fromEntries(new FormData(event.currentTarget)));
-  };
-  return h("form.rehearsal.sweep", { onsubmit },
+const sweepForm = (now) => keptForm("sweep", [now.swept, now.traffic_times], () => {
+  const form = h("form.rehearsal.sweep", {},
     h("label", {}, "Fail each ", h("select", { name: "swept" }, Object.entries(SWEPT).map(([value, text]) => h("option", { value, selected: value === now.swept && "" }, text)))),
     h("label", {}, "Traffic times ", h("input", { name: "traffic_times", type: "number", min: 0.01, step: "any", required: "", value: now.traffic_times || 1 })),
     h("button.small", {}, "Show the peak hours"));
-}
+  onSubmit(form, show);
+  return form;
+});
 
-const grid = ({ drawing, notes }) =>
-  (drawing ? h("div.chart.load-grid", {}, scrolling(drawing, "Grid of the peak hours"), notes.map((note) => h("p.muted", {}, note))) : h("p", {}, "This period has no messages."));
+const grid = (chart) =>
+  (chart.drawing ? h("div.chart.load-grid", {}, scrolling(chart, "Grid of the peak hours"), chart.notes.map((note) => h("p.muted", {}, note))) : h("p", {}, "This period has no messages."));
 
 /** A sweep takes a while, so none runs until the URL asks for it. */
 function sweep(now) {

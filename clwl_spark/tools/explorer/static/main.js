@@ -1,16 +1,16 @@
 // Start the explorer, and draw the view that the URL describes.
 
-import { currentSnapshot, get, lake, pinned, use, watchLake } from "./api.js";
+import { currentSnapshot, get, lake, pinned, use, wasInForce, watchLake } from "./api.js";
 import { diffPage } from "./diff.js";
 import { byId, fill, h, onSubmit } from "./dom.js";
-import { evidencePage, startEvidence } from "./evidence.js";
+import { dropEvidence, evidencePage, startEvidence } from "./evidence.js";
 import { drawExplore, showsPeriod } from "./explore.js";
 import { findingsPage } from "./findings.js";
 import { sweepCommand } from "./hosts.js";
-import { reviewPage, startReview } from "./review.js";
+import { dropScript, reviewPage, startReview } from "./review.js";
 import { hasPeriod } from "./routed.js";
 import { startSearch } from "./search.js";
-import { NO_PERIOD, NO_REPLAY, NO_SELECTION, addChange, go, href, redraw, setChanges, state } from "./state.js";
+import { NO_SELECTION, addChange, go, href, redraw, setChanges, state } from "./state.js";
 import { count, duration, periodText, time } from "./text.js";
 import { trafficPage } from "./traffic.js";
 import { codeBlock, command, copyButton, link, notice, servesFiles } from "./widgets.js";
@@ -48,7 +48,7 @@ function drawAge() {
 
 function drawHeader(now, snapshot) {
   fill(byId("tabs"), snapshot && Object.entries(VIEWS).map(([view, label]) => {
-    const tab = link(view ? { view, messages_of: "" } : NO_SELECTION, label);
+    const tab = link({ ...NO_SELECTION, view }, label);
     if (view === now.view) tab.setAttribute("aria-current", "page");
     return tab;
   }));
@@ -72,7 +72,10 @@ function banner(now, snapshot) {
   }
   const skipped = lake.skipped_snapshots.at(-1);
   if (skipped && snapshot === skipped.used) {
-    return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ ...NO_PERIOD, view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
+    return [`You are viewing snapshot ${snapshot}. The newer snapshot ${skipped.snapshot_id} is quarantined, because ${skipped.reason}. `, link({ view: "findings", snapshot: skipped.snapshot_id }, "See why"), "."];
+  }
+  if (now.snapshot && hasPeriod(now) && now.view !== "changes" && !wasInForce(snapshot, now)) {
+    return [`Snapshot ${snapshot} was not in force in the selected period. `, link({ snapshot: "" }, "Use the period's last snapshot"), "."];
   }
   return now.snapshot === snapshot && snapshot !== lake.latest && now.view !== "changes" && !hasPeriod(now) && [`This is not the latest snapshot. `, link({ view: "changes" }, "See what changed"), " or ", link({ snapshot: "", as_of: "", base: "", cause: "" }, "return to the latest"), "."];
 }
@@ -86,10 +89,10 @@ function periodBanner(now, snapshot) {
 }
 
 const linkBanner = (now) => !now.until && now.as_of && now.as_of !== lake.as_of &&
-  [` This link shows the messages and snapshots until ${time(now.as_of)}. `, link({ as_of: "", ...NO_REPLAY }, "Include the later ones"), "."];
+  [` This link shows the messages and snapshots until ${time(now.as_of)}. `, link({ as_of: "" }, "Include the later ones"), "."];
 
 const changesBanner = (now) => now.view && now.change.length > 0 &&
-  [" This page shows the estate before your changes. ", link({ view: "" }, "See their effect"), " or ", link({ change: [], ...NO_REPLAY }, "remove them"), "."];
+  [" This page shows the estate before your changes. ", link({ view: "" }, "See their effect"), " or ", link({ change: [] }, "remove them"), "."];
 
 function draw() {
   if (!lake.version) return fill(byId("banner"), lake.error);
@@ -128,7 +131,7 @@ function navigated(event) {
   byId("put").elements.from.value ||= now.qmgr;
   byId("lookup").elements.message.value = now.message;
   fill(byId("mistake"));
-  byId("panel").scrollTop = byId("page").scrollTop = 0;
+  for (const part of [byId("panel"), byId("page"), document.querySelector("main")]) part.scrollTop = 0;
   draw();
   // The keyboard continues in the answer, unless the user is working in a form or on the map.
   if (event && !document.activeElement.closest("#tray, #picker, #canvas button, #content select")) focusAnswer();
@@ -149,7 +152,7 @@ function startTheme() {
 
 onSubmit(byId("put"), (put) =>
   go({ ...NO_SELECTION, ...put, estimate: hasPeriod(state()) && "1", from: put.from.trim(), object: put.type ? put.object : put.object.trim(), object_qmgr: put.object_qmgr.trim() }));
-onSubmit(byId("lookup"), ({ message }) => go({ message: message.trim(), messages_of: "" }));
+onSubmit(byId("lookup"), ({ message }) => go({ ...NO_SELECTION, view: "traffic", message: message.trim() }));
 // A change is checked first, so that a mistyped one stays in its field.
 onSubmit(byId("change"), ({ mqsc }) => {
   const now = state();
@@ -161,13 +164,20 @@ onSubmit(byId("change"), ({ mqsc }) => {
   }, (error) => fill(byId("mistake"), h("div", { role: "alert" }, notice("error", error.message))));
 });
 byId("undo").addEventListener("click", () => setChanges(state().change.slice(0, -1)));
-byId("snapshot").addEventListener("change", (event) => go({ ...NO_PERIOD, ...NO_REPLAY, snapshot: event.target.value, base: "", cause: "" }));
+byId("snapshot").addEventListener("change", (event) => go({ snapshot: event.target.value, base: "", cause: "" }));
 byId("skip").addEventListener("click", focusAnswer);
 byId("skip-to-map").addEventListener("click", () => byId("map").querySelector("[tabindex='0']")?.focus());
 setInterval(drawAge, 30_000);
 addEventListener("popstate", navigated);
 addEventListener("redraw", draw);
 addEventListener("resize", () => byId("timeline").hidden || redraw());
+addEventListener("dragover", (event) => event.dataTransfer.types.includes("Files") && event.preventDefault());
+addEventListener("drop", (event) => {
+  const files = [...event.dataTransfer.files];
+  if (!files.length) return;
+  event.preventDefault();
+  (state().view === "review" ? dropScript : dropEvidence)(files);
+});
 startTheme();
 startEvidence();
 startReview();

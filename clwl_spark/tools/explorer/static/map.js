@@ -8,7 +8,7 @@ import { channelColumn, channelLink, column, qmgrColumn, qmgrLink, statusColumn,
 
 const SMALL_ESTATE = 24;
 const SMALL_GROUP = 4;
-const STATES = { harm: "stops messages", warn: "needs a look", affected: "affected", unknown: "unknown", ok: "healthy" };
+const STATES = { harm: "stops messages", unreachable: "unreachable", warn: "needs a look", affected: "affected", unknown: "unknown", ok: "healthy" };
 
 const dot = (state) => h(`i.dot.${state}`);
 const titleOf = ({ kind, clusters }) => ({ cluster: clusters[0], gateway: "Gateways", outside: "No cluster", partner: "Not ingested" })[kind];
@@ -42,7 +42,7 @@ function box(group, estate, now, selected, rootId) {
   const isToggled = now.toggle.includes(id);
   const isOpen = opensItself !== isToggled;
   const onclick = () => show({ toggle: isToggled ? now.toggle.filter((x) => x !== id) : [...now.toggle, id] });
-  const named = members.filter((x, at) => isOpen || selected.includes(x.qmgr) || (x.state === "harm" && at < SMALL_GROUP));
+  const named = members.filter((x, at) => isOpen || selected.includes(x.qmgr) || (["harm", "unreachable"].includes(x.state) && at < SMALL_GROUP));
   const inside = estate.links.find((x) => x.from === id && x.to === id);
   return h(`div.box.${group.kind}${named.length > 12 ? ".wide" : estate.groups.length > 3 && id === rootId ? ".root" : ""}`, {},
     h("button", { onclick, "aria-expanded": String(isOpen), title: nameOf(group) },

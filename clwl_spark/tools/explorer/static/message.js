@@ -51,9 +51,11 @@ function messageCard(message) {
 
 function foundMessages(found, identifier) {
   const more = found[0].more_matches;
+  const why = found[0].key === identifier ? " They differ in nothing that their key covers: sender, time, target, and ID or kept columns." : "";
+  const matches = `${count(found.length + more)} messages match ${identifier}.${why}${more ? ` The latest ${count(found.length)} are shown.` : ""}`;
+  const listed = (message) => h("li", {}, message.key ? link({ message: message.key }, time(message.put_time)) : time(message.put_time), `: ${message.summary}`);
   return [
-    found.length > 1 && found[0].key === identifier && notice("info", "These messages differ in nothing that their key covers: sender, time, target, and ID or kept columns."),
-    more > 0 && notice("info", `These are the latest matches. ${count(more)} more are not shown.`),
+    found.length + more > 1 && notice("warn", h("p", { "data-announce": "" }, h("strong", {}, matches)), h("ul.plain", {}, found.map(listed))),
     found.map(messageCard),
   ];
 }

@@ -4,11 +4,15 @@ import { get, use } from "./api.js";
 import { fill, h } from "./dom.js";
 import { delay } from "./outages.js";
 import { causeName } from "./problems.js";
-import { NO_SELECTION, period } from "./state.js";
+import { NO_SELECTION, period, redraw, state } from "./state.js";
 import { count, counted, periodText, time } from "./text.js";
 import { DISPOSITIONS, column, downloadCsv, link, loaded, notice, numberColumn, putText, table } from "./widgets.js";
 
 const MOST_DOWNLOADED = 100_000;
+const FIRST_LISTED = 500;
+
+/** The list of an outage includes the earlier puts that waited when the period began. */
+export const listedPeriod = () => ({ ...period(), ...(state().listed_since && { since: state().listed_since }) });
 
 const keptColumns = ({ kept_columns: names }) => names.map((name) => column(name, (row) => row.kept[name]));
 const identifier = (row) => row.own_message_id ?? row.message_id;
@@ -22,23 +26,29 @@ function csvColumns(found) {
 }
 
 /** The page lists only the first messages, so the download asks for the others. */
-async function downloadAll(cause, status) {
+async function downloadAll(cause, which, status) {
   fill(status, "Reading the messages…");
   try {
-    const found = await get("traffic/messages", { ...period(), cause, limit: MOST_DOWNLOADED });
-    downloadCsv(found.is_complete ? "messages" : `first ${MOST_DOWNLOADED} messages`, csvColumns(found), found.messages);
+    const found = await get("traffic/messages", { ...listedPeriod(), cause, limit: MOST_DOWNLOADED });
+    downloadCsv(`${found.is_complete ? "" : `first ${MOST_DOWNLOADED} `}messages ${which}`, csvColumns(found), found.messages);
     fill(status, !found.is_complete && notice("warn", `The file has only the first ${count(MOST_DOWNLOADED)} messages. Select shorter periods, or query the view puts.`));
   } catch (error) {
     fill(status, notice("error", error.message));
   }
 }
 
-const downloadStatus = new Map();
+/** The number of messages to request, and the progress of the download, by list. */
+const lists = new Map();
 
-function messageTable(cause, total) {
-  return loaded(use("traffic/messages", { cause }), (found) => {
-    const key = JSON.stringify([cause, period()]);
-    if (!downloadStatus.has(key)) downloadStatus.set(key, h("div", { role: "status" }));
+function messageTable(cause, which, total) {
+  const key = JSON.stringify([cause, listedPeriod()]);
+  if (!lists.has(key)) lists.set(key, { limit: FIRST_LISTED, status: h("div", { role: "status" }) });
+  const list = lists.get(key);
+  const listMore = () => {
+    list.limit = Math.min(4 * list.limit, MOST_DOWNLOADED);
+    redraw();
+  };
+  return loaded(use("traffic/messages", { ...listedPeriod(), cause, limit: list.limit }), (found) => {
     const has = (value) => found.messages.some(value);
     const columns = [
       column("Put", "message", (row) => (row.message ? link({ ...NO_SELECTION, view: "traffic", message: row.message }, time(row.put_time)) : time(row.put_time))),
@@ -49,8 +59,11 @@ function messageTable(cause, total) {
       ...(has((row) => row.copies < 1) ? [numberColumn("Chance", "copies", (share) => `${Math.round(100 * share)}%`)] : []),
     ];
     const note = !found.is_complete && `The first ${count(found.messages.length)} of ${counted(total, "message")}. The CSV file has up to ${count(MOST_DOWNLOADED)}.`;
-    const onDownload = () => downloadAll(cause, downloadStatus.get(key));
-    return [table("Messages", columns, found.messages, { most: 20, note, onDownload }), downloadStatus.get(key)];
+    return [
+      table("Messages", columns, found.messages, { most: Infinity, note, onDownload: () => downloadAll(cause, which, list.status) }),
+      !found.is_complete && list.limit < MOST_DOWNLOADED && h("p.source", {}, h("button.small", { onclick: listMore }, "List more")),
+      list.status,
+    ];
   }, "Finding the messages…");
 }
 
@@ -64,6 +77,6 @@ export function messageList({ history, period: covered }, id) {
     h("h1", { "data-announce": "" }, `${counted(total, "message")} ${which}`, h("span.muted", {}, ` ${periodText(covered)}`)),
     cause && h("p.lead", {}, cause.summary),
     history.basis && h("p.source", {}, history.basis),
-    messageTable(id, total),
+    messageTable(id, which, total),
   ];
 }

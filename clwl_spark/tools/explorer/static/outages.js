@@ -6,9 +6,9 @@ import { column, firstRows, link, section, tag } from "./widgets.js";
 
 const COLUMNS = "outage cause started_at ended_at channels peak_backlog longest_delay_seconds sent moved waiting failed would_fill_at no_other_route".split(" ").map((x) => column(x, x));
 
-/** Link to the period's messages that are `late` or `waiting`. An earlier `since` widens the period. */
+/** Link to the period's messages that are `late` or `waiting`. An earlier `since` widens the list, but not the period. */
 export const messagesLink = (progress, since) =>
-  !SAVED && link({ ...NO_SELECTION, view: "traffic", message: "", messages_of: progress, ...(since && { since }) }, `List all ${progress} messages`);
+  !SAVED && link({ ...NO_SELECTION, view: "traffic", messages_of: progress, listed_since: since }, `List all ${progress} messages`);
 
 export const delay = (seconds) => (seconds < 120 ? counted(Math.ceil(seconds), "second") : duration(seconds / 60, Math.ceil));
 const lastTime = (x) => Date.parse(x.ended_at ?? x.points.at(-1)?.at ?? x.started_at);

@@ -49,7 +49,10 @@ function card(cause, isOpen, rank) {
   const isSelected = number && state().cause === number;
   const amount = lake.has_messages ? numberColumn("Messages", "messages") : numberColumn("Share", "share", percent);
   const estimated = cause.flows.some((x) => x.estimated) ? [numberColumn("Estimated", "estimated")] : [];
-  const note = cause.flow_count > cause.flows.length && `The largest ${cause.flows.length} of ${count(cause.flow_count)}.`;
+  const note = [
+    cause.flow_count > cause.flows.length && `The largest ${cause.flows.length} of ${count(cause.flow_count)}.`,
+    !lake.has_messages && "This is a sample: one sender stands for those that are configured alike. Open a queue for all of its senders.",
+  ].filter(Boolean).join(" ");
   const key = `${name} (${cause.kind}${past ? `, ${cause.status}` : ""})`;
   const details = disclosure(key, isOpen || isSelected,
     [h("strong", {}, rank && [undefined, "broken"].includes(cause.status) && `${rank}. `, name), h("span.facts", {}, tag(tone, label), size.filter(Boolean).join(" · ")), h("span.preview", {}, cause.status === "unproven" ? cause.status_text : summary)],
@@ -60,10 +63,11 @@ function card(cause, isOpen, rank) {
     cause.status !== "repaired" && labelled("Fix", cause.fix),
     labelled("To confirm", cause.confirm),
     table("Flows", [...putColumns(() => (past ? { snapshot: cause.snapshot_id } : {})), amount, ...estimated], cause.flows, { most: 3, note, name: `Flows of ${key}` }),
-    h("p.source", {}, !SAVED && cause.routed_messages > 0 && [link({ ...NO_SELECTION, view: "traffic", message: "", messages_of: cause.id }, "List the messages"), " · "], number && cause.flow_count > 0 && !isSelected && h("button.small", { onclick: () => show({ cause: number }) }, "Show on the map"), " ",
+    h("p.source", {}, number && cause.flow_count > 0 && !isSelected && h("button.small", { onclick: () => show({ cause: number }) }, "Show on the map"), " ",
       (cause.qmgrs ?? [cause.qmgr]).slice(0, 5).map((x) => x && [qmgrLink(x), " "]), cause.evidence.filter((x) => x.line).slice(0, 2).map((x) => h("span", { title: `${x.file}: ${x.text}` }, ` · ${x.file.split("/").at(-1)}:${x.line}`))));
   if (number) details.firstChild.addEventListener("click", () => (details.open ? isSelected && show({ cause: "" }) : show({ cause: number })));
-  return h(`li.card.${tone}${isSelected ? ".selected" : ""}`, {}, details);
+  return h(`li.card.${tone}${isSelected ? ".selected" : ""}`, {}, details,
+    !SAVED && cause.routed_messages > 0 && h("p.source", {}, link({ ...NO_SELECTION, view: "traffic", messages_of: cause.id }, "List the messages")));
 }
 
 export function causeList(title, causes, { opensFirst = false, isRanked = false, most = 20 } = {}) {

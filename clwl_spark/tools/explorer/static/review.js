@@ -1,6 +1,6 @@
 // The review of a pasted script, or of the difference between two snapshots.
 
-import { currentSnapshot, post } from "./api.js";
+import { currentSnapshot, get, post } from "./api.js";
 import { byId, h, onSubmit } from "./dom.js";
 import { redraw, state } from "./state.js";
 import { capitalised, count, counted } from "./text.js";
@@ -59,6 +59,31 @@ export function reviewPage(snapshot) {
   if (last?.snapshot === snapshot) body = last.error ? h("div.notice.error", { role: "alert" }, last.error) : [h("h3", {}, `Applied to snapshot ${snapshot}`), loaded(last, reviewPanel)];
   const observer = last?.qmgr ? ["--observer", last.qmgr] : [];
   return { body, command: command("review", snapshot, "--script", "change.mqsc", ...observer, "--back-out", "back-out") };
+}
+
+async function readScript(files, snapshot) {
+  if (files.length > 1) throw new Error("drop one script at a time. To review several together, use clwl review");
+  const [file] = files;
+  const text = await file.text().catch(() => Promise.reject(new Error(`${file.name} cannot be read`)));
+  // As for clwl review, a script can be named after its queue manager.
+  const stem = file.name.replace(/\.[^.]*$/, "");
+  const { matches } = await get("search", { text: stem, kind: "qmgr", snapshot });
+  return { text, qmgr: matches.find((match) => match.name === stem)?.name };
+}
+
+export async function dropScript(files) {
+  const { elements } = byId("script");
+  const snapshot = currentSnapshot(state());
+  try {
+    const { text, qmgr = elements.qmgr.value } = await readScript(files, snapshot);
+    elements.text.value = text;
+    elements.qmgr.value = qmgr;
+    last = null;
+    byId("script").requestSubmit();
+  } catch (error) {
+    last = { snapshot, error: error.message };
+  }
+  redraw();
 }
 
 export function startReview() {

@@ -10,18 +10,15 @@ import { causesOf, estimateButton, estimateNotice, hasPeriod, hasRouted, routedS
 import { go, period, selectPut, show } from "./state.js";
 import { count, percent } from "./text.js";
 import { effectPanel } from "./what_if.js";
-import { DISPOSITIONS, bar, beforeChanges, codeBlock, column, firstRows, labelled, link, loaded, notice, numberColumn, objectLink, putText, qmgrColumn, section, statusTag, table, verdict } from "./widgets.js";
-
-let replyForm = null;
+import { DISPOSITIONS, bar, beforeChanges, codeBlock, column, firstRows, keptForm, labelled, link, loaded, notice, numberColumn, objectLink, putText, qmgrColumn, section, statusTag, table, verdict } from "./widgets.js";
 
 function replyControls(now, path) {
-  // The form outlives a redraw, so that typing is not lost when another document arrives.
-  if (replyForm?.dataset.url !== location.search) {
+  const replyForm = keptForm("reply", [now.from, now.object, now.reply_to, now.reply_to_qmgr], () => {
     const input = (name, label, placeholder) => h("input", { name, value: now[name], "aria-label": label, placeholder, autocomplete: "off", spellcheck: "false" });
-    replyForm = h("form", { "data-url": location.search },
-      input("reply_to", "Reply queue", "ReplyToQ"), input("reply_to_qmgr", "Reply queue manager", "ReplyToQMgr, if set"), h("button", {}, "Show reply"));
-    onSubmit(replyForm, (x) => go({ reply_to: x.reply_to.trim(), reply_to_qmgr: x.reply_to.trim() && x.reply_to_qmgr.trim() }));
-  }
+    const form = h("form", {}, input("reply_to", "Reply queue", "ReplyToQ"), input("reply_to_qmgr", "Reply queue manager", "ReplyToQMgr, if set"), h("button", {}, "Show reply"));
+    onSubmit(form, (x) => go({ reply_to: x.reply_to.trim(), reply_to_qmgr: x.reply_to.trim() && x.reply_to_qmgr.trim() }));
+    return form;
+  });
   return h("div.reply", {}, h("h2", {}, "Reply"), replyForm,
     path.reply_queues.length > 0 && [h("span.muted", {}, "Recorded:"), path.reply_queues.slice(0, 4).map((x) => link(x, `${x.reply_to} at ${x.reply_to_qmgr}`))]);
 }

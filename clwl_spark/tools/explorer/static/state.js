@@ -1,7 +1,8 @@
 // The URL is the only state of a view, so that every view can be shared and reloaded.
 
-const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold", "estimate", "split", "messages_of"];
-const KEYS = [...SELECTION, "snapshot", "since", "until", "as_of", "base", "message", "table", "map", "method", "start", "end", "swept", "traffic_times"];
+// A selection is dropped when the user leaves it. The other keys are choices, which stay until they are changed.
+const SELECTION = ["view", "from", "object", "type", "object_qmgr", "via", "bind", "length", "reply_to", "reply_to_qmgr", "qmgr", "channel", "cluster", "possible", "cause", "code", "unfold", "estimate", "split", "message", "messages_of", "listed_since"];
+const KEYS = [...SELECTION, "snapshot", "since", "until", "as_of", "base", "table", "map", "method", "start", "end", "swept", "traffic_times"];
 
 /** In a report, the documents that were saved with it, by request. In the explorer, null. */
 export const SAVED = JSON.parse(document.getElementById("saved")?.textContent ?? "null");
@@ -11,11 +12,6 @@ let savedQuery = "";
 
 /** Merge this into an update to leave the current selection. Changes, the snapshot and the period stay. */
 export const NO_SELECTION = Object.fromEntries(SELECTION.map((key) => [key, ""]));
-
-/** Merge this into an update that chooses a snapshot, because a period would overrule it. */
-export const NO_PERIOD = { since: "", until: "", as_of: "" };
-
-export const NO_REPLAY = { method: "", start: "", end: "" };
 
 export function state() {
   const parameters = new URLSearchParams(SAVED ? savedQuery : location.search);
@@ -55,8 +51,7 @@ export function show(update) {
   redraw();
 }
 
-/** A replay and its times belong to the changes for which they were entered. */
-export const setChanges = (change) => go({ change, ...NO_REPLAY });
+export const setChanges = (change) => go({ change });
 
 export const addChange = (mqsc) => setChanges([...state().change, mqsc]);
 

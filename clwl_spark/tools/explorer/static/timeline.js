@@ -1,14 +1,15 @@
 // Arrivals and failures over time, by cause, with the snapshots marked. In the explorer it selects the period.
 
 import { coverageKey, coverageLanes } from "./coverage.js";
-import { byId, fill, h, onSubmit, roving } from "./dom.js";
+import { byId, fill, h, roving } from "./dom.js";
 import { doubtBands } from "./doubts.js";
 import { backlogLane } from "./outages.js";
+import { later, periodForm, selectPeriod } from "./period.js";
 import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
-import { count, counted, fieldTime, percent, periodText, time } from "./text.js";
+import { count, counted, percent, periodText, time } from "./text.js";
 import { column, link, loaded, section } from "./widgets.js";
-import { fromLocal, iso, timeParameter, toLocal, zone } from "./zone.js";
+import { iso, toLocal } from "./zone.js";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
 const STEPS = [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 10 * MINUTE, 30 * MINUTE, HOUR, 2 * HOUR, 3 * HOUR, 6 * HOUR, ...[1, 2, 7, 14, 28, 56, 112, 448, 1792, 7168].map((x) => x * DAY)];
@@ -18,10 +19,6 @@ const RESULTS = { arrived: "arrived", unread: "arrived, not read", no_subscriber
 const resultOf = (x) => (["waiting", "arrived_late"].includes(x.progress) ? x.progress : x.result);
 
 const sum = (rows) => rows.reduce((total, x) => total + x.messages, 0);
-const select = (since, until) => show({ since: since != null && iso(since), until: until != null && iso(until), cause: "", snapshot: "", map: "", estimate: "" });
-
-/** Add a length of time. Beyond an hour it follows the clocks, so that a day can have 23 or 25 hours. */
-const later = (ms, size) => (Math.abs(size) > HOUR ? fromLocal(toLocal(ms) + size) : ms + size);
 
 function length(ms) {
   const [size, unit] = [[DAY, "day"], [HOUR, "hour"], [MINUTE, "minute"], [SECOND, "second"]].find(([x]) => ms % x === 0);
@@ -64,7 +61,7 @@ function makeSelectable(plot, starts, width) {
     end = to;
     bars.forEach((x, at) => x.classList.toggle("chosen", anchor != null && (at - anchor) * (at - to) <= 0));
   };
-  const commit = (to) => select(starts[Math.min(anchor ?? to, to)], later(starts[Math.max(anchor ?? to, to)], width));
+  const commit = (to) => selectPeriod(starts[Math.min(anchor ?? to, to)], later(starts[Math.max(anchor ?? to, to)], width));
   const nearest = ({ clientX }) => Math.max(0, bars.findLastIndex((x) => x.getBoundingClientRect().left <= clientX));
   plot.addEventListener("pointerdown", (event) => {
     if (event.button) return;
@@ -124,20 +121,7 @@ function axis({ steps, end, step, place }) {
   const label = (ms) => (step < DAY ? iso(toLocal(ms)).slice(11, step < MINUTE ? 19 : 16) : day(toLocal(ms)));
   const next = (at) => steps[at + 1] ?? end;
   return roving(h("div.steps", { role: "group", "aria-label": "Time axis" }, steps.map((x, at) =>
-    h(SAVED ? "span" : "button", { style: place(x, next(at) - x), ...(!SAVED && { onclick: () => select(x, next(at)), title: `Select this ${length(step)}` }) }, label(x)))));
-}
-
-function periodForm(now, period = {}) {
-  const [since, until] = [period.since, period.until].map(Date.parse);
-  const size = toLocal(until) - toLocal(since) || until - since;
-  const input = (name, label) => h("input", { name, "aria-label": `${label} (${zone})`, placeholder: `${label} (${zone})`, value: fieldTime(now[name]), title: "A date such as 2026-03-03, a time such as 2026-03-03 14:00, or an age such as 2d", autocomplete: "off" });
-  const button = (label, onclick, name) => h("button.small", { type: "button", onclick, "aria-label": name, title: name }, label);
-  const form = h("form", { "aria-label": "Period" },
-    now.since && until > since && [button("‹", () => select(later(since, -size), since), "Previous period"), button("›", () => select(until, later(until, size)), "Next period")],
-    (now.since || now.until) && button("All times", () => select()),
-    input("since", "Since"), input("until", "Until"), h("button.small", {}, "Apply"));
-  onSubmit(form, (x) => show({ since: timeParameter(x.since), until: timeParameter(x.until), cause: "", snapshot: "" }));
-  return form;
+    h(SAVED ? "span" : "button", { style: place(x, next(at) - x), ...(!SAVED && { onclick: () => selectPeriod(x, next(at)), title: `Select this ${length(step)}` }) }, label(x)))));
 }
 
 function headline({ history: { messages, progress: x, evidence }, dispositions_expected: isExpected, doubts }) {

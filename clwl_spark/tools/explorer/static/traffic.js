@@ -4,8 +4,9 @@ import { lake, use } from "./api.js";
 import { h } from "./dom.js";
 import { loadGrid, mainCharts } from "./hosts.js";
 import { messagePanel } from "./message.js";
-import { messageList } from "./messages.js";
+import { listedPeriod, messageList } from "./messages.js";
 import { messagesLink } from "./outages.js";
+import { periodForm } from "./period.js";
 import { causesByStatus, currentVerdict } from "./problems.js";
 import { count, periodText } from "./text.js";
 import { DISPOSITIONS, codeBlock, column, command, figure, loaded, numberColumn, periodOptions, putColumns, reasonText, servesFiles, table } from "./widgets.js";
@@ -55,8 +56,11 @@ export function trafficPage(now) {
       : [!lake.has_messages && command("load", "messages.csv"), command("route", "--hops=8")].filter(Boolean);
     return { body: h("div.empty", {}, h("h1", {}, "No messages have been routed yet"), h("p", {}, "Traffic appears here once you run:"), steps.map(codeBlock)), command: command("route", "--hops=8") };
   }
-  const message = now.message && messagePanel(now.message);
-  const body = loaded(use("traffic"), (x) => (now.messages_of ? messageList(x, now.messages_of) : [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)]));
-  if (message) return { body: [message.body, body], command: message.command };
+  if (now.message) return messagePanel(now.message);
+  const traffic = use("traffic", listedPeriod());
+  const body = [
+    h("div.heading", {}, now.messages_of ? h("span") : h("h1", {}, "Traffic"), periodForm(now, use("traffic").data?.period)),
+    loaded(traffic, (x) => (now.messages_of ? messageList(x, now.messages_of) : [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)])),
+  ];
   return { body, command: command("report", ...periodOptions(), "--out", "report") };
 }

@@ -3,7 +3,7 @@
 import { lake, pinned, stream, use } from "./api.js";
 import { useFlows } from "./canvas.js";
 import { h } from "./dom.js";
-import { NO_REPLAY, href, period, query, redraw, setChanges, show } from "./state.js";
+import { href, period, query, redraw, setChanges, show, state } from "./state.js";
 import { count, counted } from "./text.js";
 import { replayedPeriod, timesForm } from "./what_if_history.js";
 import { DISPOSITIONS, codeBlock, column, command, figure, firstRows, labelled, loaded, notice, numberColumn, periodOptions, putColumns, putText, table, verdict } from "./widgets.js";
@@ -64,12 +64,12 @@ function replayed(now, snapshot, draw) {
 }
 
 /** A time of day means the period's last day, so the URL of a replay also fixes where the period ends. */
-function chooseReplay(now, update) {
-  const chosen = { ...NO_REPLAY, ...pinned(now), ...update };
+function chooseReplay(update) {
+  const chosen = { ...pinned(state()), ...update };
   if (href(chosen) !== href({})) show(chosen);
 }
 
-const estimateButton = () => h("button.small", { onclick: () => show(NO_REPLAY) }, "Show the estimate");
+const estimateButton = () => h("button.small", { onclick: () => show({ method: "" }) }, "Show the estimate");
 
 const isOwnPut = (x) => x.cause === "QMGR_DOWN" && x.disposition === "refused";
 
@@ -136,7 +136,7 @@ const effectBody = (effect, figures, ...controls) => [
 ];
 
 const periodReplay = (now, ...body) => lake.has_messages &&
-  h("section", { "aria-label": "Replay of the period" }, timesForm(now, (times) => chooseReplay(now, { method: "history", ...times })), body);
+  h("section", { "aria-label": "Replay of the period" }, timesForm(now, (times) => chooseReplay({ method: "history", ...times })), body);
 
 const effectBox = (now, ...body) =>
   h("div.effect", {}, h("h2", {}, now.since || now.until || lake.period ? "Effect on the period's traffic" : "Effect on all traffic"), body);
@@ -152,7 +152,7 @@ export function effectPanel(now, snapshot) {
   const title = (method) => h("h3", {}, `${method} under snapshot ${snapshot}, with your changes`);
   if (now.method === "replay") return effectBox(now, periodReplay(now), title("Replay"), replayed(now, snapshot, (x) => effectBody(x, replayedCounts(x), estimateButton())));
   const entry = use("what-if", { change: now.change, snapshot });
-  const exactly = lake.has_messages && h("button.small", { onclick: () => chooseReplay(now, { method: "replay" }) }, "Replay exactly");
+  const exactly = lake.has_messages && h("button.small", { onclick: () => chooseReplay({ method: "replay" }) }, "Replay exactly");
   return effectBox(now,
     periodReplay(now, entry.data?.had_outage && notice("warn", "This period had an outage. Replay it to see whether the changes would have helped.")),
     title("Estimate"),

@@ -2,28 +2,20 @@
 
 import { h, onSubmit } from "./dom.js";
 import { count, duration, fieldTime, time } from "./text.js";
-import { column, notice, numberColumn, table, verdict } from "./widgets.js";
-import { timeParameter, zone } from "./zone.js";
+import { column, keptForm, notice, numberColumn, qmgrColumn, table, verdict } from "./widgets.js";
+import { rehearsalTime, zone } from "./zone.js";
 
 const SIDES = ["before", "after"];
 const ALWAYS_SHOWN = { arrived: "Arrived on time", arrived_late: "Arrived late", waiting: "Still waiting", failed: "Failed" };
 const LABELS = { ...ALWAYS_SHOWN, no_subscriber: "No subscriber", unknown: "Unknown" };
 
-let form = null;
-
 /** The form for the changes' start and end, which it passes to `replay`. */
-export function timesForm(now, replay) {
-  // The form outlives a redraw, so that typing is not lost when another document arrives.
-  if (form?.dataset.url !== location.search) {
-    const field = (name, label) => h("label", {}, label, h("input", { name, "aria-label": label, value: fieldTime(now[name]), placeholder: "optional", autocomplete: "off" }));
-    form = h("form.rehearsal", { "data-url": location.search }, field("start", `Start (${zone})`), field("end", `End (${zone})`), h("button.small", {}, "Replay the period"));
-    onSubmit(form, ({ start, end }) => replay({ start: timeParameter(start), end: timeParameter(end) }));
-  }
+export const timesForm = (now, replay) => keptForm("times", [now.start, now.end, zone], () => {
+  const field = (name, label, placeholder) => h("label", {}, label, h("input", { name, "aria-label": label, value: fieldTime(now[name]), placeholder, autocomplete: "off" }));
+  const form = h("form.rehearsal", {}, field("start", `Start (${zone})`, "such as 9:00"), field("end", `End (${zone})`, "14:00 or 4h"), h("button.small", {}, "Replay the period"));
+  onSubmit(form, ({ start, end }) => replay({ start: rehearsalTime(start), end: rehearsalTime(end) }));
   return form;
-}
-
-// Going back to a URL must show its own times, and not what was typed there afterwards.
-addEventListener("popstate", () => (form = null));
+});
 
 function progressTable({ progress, longest_delay_seconds: delays }) {
   const rows = Object.entries(LABELS)
@@ -48,11 +40,11 @@ function queueTable({ transmission_queues: queues }) {
 export function replayedPeriod(result) {
   const { since, until } = result.applies;
   return [
-    verdict(result),
+    verdict(result, result.problems.after.length > 0),
     since && h("p.muted", {}, `The changes apply from ${time(since)}${until ? ` until ${time(until)}` : ""}. Both sides are simulated.`),
     progressTable(result),
     queueTable(result),
-    table("Problems with the changes in place", [numberColumn("Messages", "messages"), column("Cause", "detail")], result.problems.after, { most: 3 }),
+    table("Problems with the changes in place", [numberColumn("Messages", "messages"), qmgrColumn("On", "qmgr"), column("Cause", "detail")], result.problems.after, { most: 3 }),
     // The verdict has the first doubt.
     result.doubts.slice(1).map((doubt) => notice("unknown", `${doubt.detail}. ${doubt.remedy}.`)),
   ];

@@ -2,8 +2,8 @@
 
 import { forgetErrors, lake } from "./api.js";
 import { h, roving } from "./dom.js";
-import { NO_SELECTION, SAVED, go, href, period, redraw, selectPut, selectQmgr } from "./state.js";
-import { capitalised, count, csv, shellWord } from "./text.js";
+import { NO_SELECTION, SAVED, go, href, period, redraw, selectPut, selectQmgr, state } from "./state.js";
+import { capitalised, count, csv, fieldTime, shellWord } from "./text.js";
 
 export const DISPOSITIONS = {
   delivered: "delivered", no_reader: "not read", refused: "refused", waiting: "waiting", dead_lettered: "dead-lettered",
@@ -52,6 +52,15 @@ export function disclosure(key, isOpenAtFirst, summary, ...body) {
   const onclick = () => disclosed.set(key, !details.open);
   const details = h("details", { open: (disclosed.get(key) ?? isOpenAtFirst) && "" }, h("summary", { onclick }, summary), h("div", {}, body));
   return details;
+}
+
+const forms = new Map();
+
+/** A form that outlives redraws, so that typing is not lost when a document arrives. It is built again when the `values` that it shows change. */
+export function keptForm(name, values, build) {
+  const key = JSON.stringify(values);
+  if (forms.get(name)?.key !== key) forms.set(name, { key, form: build() });
+  return forms.get(name).form;
 }
 
 /** Set apart what a page with changes cannot show for the changed estate. */
@@ -115,11 +124,13 @@ export function download(name, text) {
   URL.revokeObjectURL(url);
 }
 
-/** Each column is {name, value(row)}. */
+/** Each column is {name, value(row)}. The file is named after its title, the selection and the period. */
 export function downloadCsv(title, columns, rows) {
   const cells = [columns.map((x) => x.name), ...rows.map((row) => columns.map((x) => x.value(row)))];
+  const now = state();
+  const name = [title, now.from, now.object, now.channel, now.qmgr, now.cluster, now.code, fieldTime(now.since), fieldTime(now.until)].filter(Boolean).join(" ");
   // Excel needs the byte order mark to read UTF-8.
-  download(`${title.toLowerCase().replace(/\W+/g, "-")}.csv`, `\ufeff${csv(cells)}`);
+  download(`${name.toLowerCase().replace(/\W+/g, "-")}.csv`, `\ufeff${csv(cells)}`);
 }
 
 function downloadable(title, onclick, ...body) {

@@ -28,12 +28,18 @@ export function fromLocal(local) {
 
 export const iso = (ms) => new Date(ms).toISOString().replace(".000", "");
 
+const CLOCK = /^\d?\d:\d\d(:\d\d)?$/;
+
+/** The length of a duration such as 1h30m. Anything else is NaN. */
+const parseDuration = (text) => (text && !text.replace(AGE_PART, "") ? [...text.matchAll(AGE_PART)].reduce((ms, [, size, unit]) => ms + size * UNITS[unit], 0) : NaN);
+
 /** Parse a date, a timestamp as the page or ISO 8601 writes it, or an age. Anything else is NaN. */
 export function parseTime(text) {
-  if (text && !text.replace(AGE_PART, "")) return [...text.matchAll(AGE_PART)].reduce((ms, [, size, unit]) => ms - size * UNITS[unit], Date.now());
-  const [, date, clock = "00:00", offset = zone] = text?.match(/^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d[\d:.]*))? ?(\S+)?$/) ?? [];
+  if (!Number.isNaN(parseDuration(text))) return Date.now() - parseDuration(text);
+  const [, date, typedClock = "00:00", offset = zone] = text?.match(/^(\d{4}-\d\d-\d\d)(?:[T ](\d?\d:\d\d[\d:.]*))? ?(\S+)?$/) ?? [];
   // JavaScript would take 30 February for a day in March.
   if (new Date(date).toJSON()?.slice(0, 10) !== date) return NaN;
+  const clock = typedClock.replace(/^\d:/, "0$&");
   if (offset === zone) return fromLocal(Date.parse(`${date}T${clock}Z`));
   return Date.parse(`${date}T${clock}${offset === "UTC" ? "Z" : offset}`);
 }
@@ -43,4 +49,20 @@ export function timeParameter(typed) {
   const text = typed.trim();
   const ms = parseTime(text);
   return Number.isNaN(ms) || /^[\d-]+$/.test(text) ? text : iso(ms);
+}
+
+/** The server places a rehearsal's time of day, and adds a duration to its start. */
+export const rehearsalTime = (typed) => (Number.isNaN(parseDuration(typed.trim())) ? timeParameter(typed) : typed.trim());
+
+/** Return a period's fields as parameters. A time of day is on the day of `lastPut`, and an end follows its start. */
+export function periodParameters(typed, lastPut) {
+  const [start, end] = [typed.since.trim(), typed.until.trim()];
+  const onDay = (ms, text) => (CLOCK.test(text) && ms ? `${iso(toLocal(ms)).slice(0, 10)} ${text}` : text);
+  const since = timeParameter(onDay(lastPut, start));
+  const sinceMs = parseTime(since);
+  // After an age, the end is an age too, as in "since 2d until 1d".
+  if (sinceMs && parseDuration(end) && !parseDuration(start)) return { since, until: iso(sinceMs + parseDuration(end)) };
+  const sameDay = onDay(sinceMs || lastPut, end);
+  const isOvernight = CLOCK.test(end) && parseTime(sameDay) <= sinceMs;
+  return { since, until: timeParameter(isOvernight ? onDay(fromLocal(toLocal(sinceMs) + DAY), end) : sameDay) };
 }

@@ -14,9 +14,11 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final
 
 from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import group_by, pick, without_empty
+from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.report.host_chart.summary import (
     Change,
     Episode,
@@ -25,11 +27,20 @@ from clwl_spark.tools.report.host_chart.summary import (
     results_of,
 )
 from clwl_spark.tools.shared.host_shares import HostInterval
-from clwl_spark.tools.shared.svg import Element, bold, document, element, measure, text_at, wrapped
+from clwl_spark.tools.shared.svg import (
+    NARROW_WIDTH,
+    Element,
+    bold,
+    document,
+    element,
+    measure,
+    text_at,
+    wrapped,
+)
 
 _WIDTH: Final = 760
 _LEFT: Final = 112
-_RIGHT: Final = _WIDTH - 8
+_NARROW_LEFT: Final = 80
 _LINE: Final = 13
 _TRACK_HEIGHT: Final = 2 * _LINE + 2
 _MAX_LANES: Final = 6
@@ -38,13 +49,15 @@ _MAX_CHANGES: Final = 8
 _MAX_MOVES: Final = 3
 _LEAST_MOVE: Final = 0.02
 _LEAST_LABEL: Final = 100
-_MAX_TICKS: Final = 12
+_TICK_WIDTH: Final = 53
+_MAX_LINES: Final = 8
 _MARK_RADIUS: Final = 8
 _TICK_MINUTES: Final = (10, 30, 60, 120, 180, 360, 720, 1440, 2880, 10_080, 40_320, 161_280)
 
 # These have enough contrast on a light and on a dark page.
 _COLOURS: Final = {
     "arrived": "#45a578",
+    "unintended": "#c2189b",
     "delayed": "#3f86d6",
     "forwarded": "#8d99ab",
     "unknown": "#9467d8",
@@ -53,6 +66,7 @@ _COLOURS: Final = {
 }
 _WORDS: Final = {
     "arrived": "arrived",
+    "unintended": "not as intended",
     "delayed": "arrived late",
     "forwarded": "passed on",
     "unknown": "unknown",
@@ -90,6 +104,8 @@ class _Lane:
     intervals: Sequence[HostInterval]
     episodes: Sequence[Episode] = ()
     hosts: int = 1
+    breaches: Sequence[PeriodFinding] = ()
+    is_standby: bool = False
 
     def bars(self) -> dict[datetime, dict[str, float]]:
         by_start = group_by(self.intervals, lambda interval: interval.starts_at)
@@ -107,7 +123,13 @@ def _lanes(history: QueueHistory) -> list[_Lane]:
     named = hosts if len(hosts) <= _MAX_LANES else hosts[: _MAX_LANES - 1]
     by_host = group_by(history.intervals, lambda interval: interval.host)
     lanes = [
-        _Lane(host or "No host", by_host.get(host, []), history.episodes[host])
+        _Lane(
+            host or "No host",
+            by_host.get(host, []),
+            history.episodes[host],
+            breaches=[breach for breach in history.breaches if breach.host == host],
+            is_standby=host in history.standbys,
+        )
         for host in sorted(named, key=lambda host: (host is None, host))
     ]
     others = len(hosts) - len(named)
@@ -117,16 +139,19 @@ def _lanes(history: QueueHistory) -> list[_Lane]:
     return lanes
 
 
-def draw_history(history: QueueHistory) -> Element:
+def draw_history(history: QueueHistory, *, is_narrow: bool = False) -> Element:
     """Return the chart as an `svg` element, whose text has the colour of the page around it."""
-    return _Chart(history).draw()
+    return _Chart(history, is_narrow=is_narrow).draw()
 
 
 class _Chart:
     """Draws from top to bottom. `top` is where the next part begins."""
 
-    def __init__(self, history: QueueHistory) -> None:
+    def __init__(self, history: QueueHistory, *, is_narrow: bool) -> None:
         self.history = history
+        self.width = NARROW_WIDTH if is_narrow else _WIDTH
+        self.left = _NARROW_LEFT if is_narrow else _LEFT
+        self.right = self.width - 8
         self.lanes = _lanes(history)
         self.peak = max(lane.peak() for lane in self.lanes) or 1
         self.is_roomy = len(self.lanes) <= _MAX_LANES // 2
@@ -151,31 +176,42 @@ class _Chart:
             f" {_time(change.at, self.history.zone)}: {change.text}." for change in self.changes
         )
         label = f"Arrivals per host for {self.history.name}.{changes}"
-        return document(parts, _WIDTH, self.top + 4, label)
+        return document(parts, self.width, self.top + 4, label)
 
     def _place(self, at: datetime) -> float:
         history = self.history
         fraction = (at - history.start) / (history.end - history.start)
-        return _LEFT + (_RIGHT - _LEFT) * min(1.0, max(0.0, fraction))
+        return self.left + (self.right - self.left) * min(1.0, max(0.0, fraction))
 
     def _heading(self) -> Iterator[Element]:
         history = self.history
-        (title,) = wrapped(history.name, _WIDTH / 2, 1) or [""]
+        (title,) = wrapped(history.name, self.width / 2, 1) or [""]
         yield text_at(0, 14, bold(title), ": arrivals per host", font_size=14)
+        self.top = 17
         chosen_on = _names_or_count(self.choosers)
         scale = f"Bars: puts per {_length(history.width)}, up to {format_amount(self.peak)}"
-        yield text_at(
-            0, 30, f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", opacity=0.75
-        )
+        for line in wrapped(
+            f"Chosen on {chosen_on}. {scale}. Times in {history.zone}.", self.width, 3
+        ):
+            self.top += _LINE
+            yield text_at(0, self.top, line, opacity=0.75)
 
-        right = float(_RIGHT)
-        totals = results_of(history.intervals)
-        for result in reversed(without_empty(totals)):
-            right -= measure(_WORDS[result]) + 14
-            yield element("rect", x=right, y=5, width=9, height=9, fill=_COLOURS[result])
-            yield text_at(right + 13, 13.5, _WORDS[result])
-            right -= 8
-        self.top = 38
+        results = list(without_empty(results_of(history.intervals)))
+        if any(lane.breaches for lane in self.lanes):
+            results.append("unintended")
+        left = 0.0
+        self.top += _LINE + 2
+        for result in results:
+            size = measure(_WORDS[result]) + 13
+            if left + size > self.width:
+                left = 0.0
+                self.top += _LINE
+            yield element(
+                "rect", x=left, y=self.top - 8.5, width=9, height=9, fill=_COLOURS[result]
+            )
+            yield text_at(left + 13, self.top, _WORDS[result])
+            left += size + 10
+        self.top += 8
 
     def _lane(self, lane: _Lane) -> Iterator[Element]:
         """Draw a lane's name, episodes and bars, and move `top` below it."""
@@ -190,15 +226,19 @@ class _Chart:
             yield text_at(0, top + number * _LINE, name)
         for number, track in enumerate(tracks):
             track_top = top + number * _TRACK_HEIGHT
+            starts = sorted(self._place(episode.starts_at) for episode in track)
             for episode in track:
+                # Episodes of a track can overlap a little, but their labels must not.
+                left = self._place(episode.starts_at)
+                label_end = next((start for start in starts if start > left), self.right)
                 # A host with no share has no bars here, so the label can use the lane's height.
                 is_empty = len(tracks) == 1 and not episode.share
                 lines = int((bottom - track_top) / _LINE) if is_empty else 2
-                yield self._episode(episode, track_top, bottom, lines)
+                yield self._episode(lane, episode, (track_top, bottom), lines, label_end)
         if lane.hosts > 1:
-            yield text_at(_LEFT + 3, top + _LINE, "Their average", opacity=0.75)
+            yield text_at(self.left + 3, top + _LINE, "Their average", opacity=0.75)
         yield from self._bars(lane, bottom, bar_height)
-        yield element("path", d=f"M0 {bottom:g}H{_RIGHT}", stroke=_GREY, stroke_width=0.7)
+        yield element("path", d=f"M0 {bottom:g}H{self.right}", stroke=_GREY, stroke_width=0.7)
         self.top = bottom + 1
 
     def _lane_names(self, lane: _Lane) -> list[Element | str]:
@@ -206,14 +246,26 @@ class _Chart:
         totals = results_of(lane.intervals)
         # Late messages count as arrived here, so that the totals match the view `traffic`.
         totals["arrived"] += totals.pop("delayed")
-        names = wrapped(lane.label, _LEFT - 8, 5)
-        return [*map(bold, names), *(_amounts(totals) or ["0 arrived"])]
+        names = wrapped(lane.label, self.left - 8, 5)
+        role = ["standby"] if lane.is_standby else []
+        amounts = _amounts(totals) or ["0 arrived"]
+        lines = [line for amount in amounts for line in wrapped(amount, self.left - 2, 2)]
+        return [*map(bold, names), *role, *lines]
 
-    def _episode(self, episode: Episode, top: float, bottom: float, lines: int) -> Element:
+    def _episode(
+        self,
+        lane: _Lane,
+        episode: Episode,
+        edges: tuple[float, float],
+        lines: int,
+        label_end: float,
+    ) -> Element:
         """Shade a time in which a host was out or in trouble, and write its share and reason.
 
-        The episode's area runs from `top` to `bottom`, and its label can have up to `lines` lines.
+        `edges` are the top and bottom of its area. Its label can have up to `lines` lines, and must
+        stay left of `label_end`.
         """
+        top, bottom = edges
         left = self._place(episode.starts_at)
         width = max(1.0, self._place(episode.ends_at) - left)
         share = _percent(episode.share)
@@ -223,12 +275,13 @@ class _Chart:
         end = _time(episode.ends_at, self.history.zone)
         parts = [
             element("title", f"{start} to {end}: {text}"),
-            element("rect", **_shading(episode), **area),
+            element("rect", **_shading(episode, is_standby=lane.is_standby), **area),
         ]
-        if width >= measure(share):
-            label = wrapped(text, width - 4, lines)
+        room = min(width, label_end - left) - 6
+        if room >= measure(share):
+            label = wrapped(text, room, lines)
             # A label that is cut is of no use in a narrow space.
-            is_useful = label and (" ".join(label) == text or width - 4 >= _LEAST_LABEL)
+            is_useful = label and (" ".join(label) == text or room >= _LEAST_LABEL)
             first, *others = label if is_useful else [share]
             parts.append(text_at(left + 3, top + _LINE, bold(share), first.removeprefix(share)))
             for number, line in enumerate(others, 2):
@@ -246,13 +299,18 @@ class _Chart:
             width = 0.86 * (self._place(start + self.history.width) - left)
             top = bottom
             parts = []
+            span = TimeSpan(start, start + self.history.width)
+            broken = [x.subject for x in lane.breaches if span.overlaps(TimeSpan(x.since, x.until))]
             for result, count in without_empty(results).items():
                 # A lane of several hosts shows their average. Even a tiny count gets a pixel.
                 size = max(1.0, height * count / lane.hosts / self.peak)
                 top -= size
                 area = {"x": left, "y": top, "width": width, "height": size}
-                parts.append(element("rect", fill=_COLOURS[result], **area))
+                colour = _COLOURS["unintended" if broken and result == "arrived" else result]
+                parts.append(element("rect", fill=colour, **area))
             title = f"{_time(start, self.history.zone)}: {', '.join(_amounts(results))}"
+            if broken:
+                title += f". This breaks {join_names(broken)}"
             yield element("g", element("title", title), *parts)
 
     def _marks(self, top: float) -> Iterator[Element]:
@@ -261,11 +319,11 @@ class _Chart:
         The numbers are drawn at `top`, and the lines run down to the end of the last lane.
         """
         spacing = 2 * _MARK_RADIUS + 1
-        centre = float(_LEFT - spacing)
+        centre = float(self.left - spacing)
         for number, change in enumerate(self.changes, 1):
             left = self._place(change.at)
             # This is as far right as the number can go, and still leave room for the later ones.
-            last_free = _WIDTH - _MARK_RADIUS - spacing * (len(self.changes) - number)
+            last_free = self.width - _MARK_RADIUS - spacing * (len(self.changes) - number)
             centre = min(max(left, centre + spacing), last_free)
             line = f"M{centre:.1f} {top + 2 * _MARK_RADIUS:g}L{left:.1f} {top + spacing + 3:g}"
             style = {"stroke": "currentColor", "stroke_dasharray": "3 2", "fill": "none"}
@@ -276,8 +334,9 @@ class _Chart:
         history = self.history
         length = history.end - history.start
         spacings = (timedelta(minutes=minutes) for minutes in _TICK_MINUTES)
-        fitting = (spacing for spacing in spacings if length / spacing <= _MAX_TICKS)
-        spacing = next(fitting, length / _MAX_TICKS)
+        most = (self.right - self.left) // _TICK_WIDTH
+        fitting = (spacing for spacing in spacings if length / spacing <= most)
+        spacing = next(fitting, length / most)
 
         # Start at the next multiple of the spacing, or the next midnight if it exceeds a day.
         # Arithmetic within one zone follows its clocks, so the ticks stay round when those change.
@@ -290,7 +349,7 @@ class _Chart:
             yield element("path", d=f"M{left:.1f} {self.top:g}v4", stroke=_GREY)
             labels = _tick_labels(tick, spacing, is_new_day=tick.date() != previous_day)
             for number, label in enumerate(labels, 1):
-                centre = min(left, _WIDTH - measure(label) / 2)
+                centre = min(left, self.width - measure(label) / 2)
                 yield text_at(centre, self.top + 2 + number * _LINE, label, text_anchor="middle")
             previous_day = tick.date()
             tick += spacing
@@ -302,17 +361,20 @@ class _Chart:
             yield _number(number, _MARK_RADIUS + 1, self.top + _MARK_RADIUS + 1)
             where = self._where({row.qmgr for row in change.after})
             heading = f"{_time(change.at, self.history.zone)} · {change.text}{where}"
-            lines: list[Element | str] = [*map(bold, wrapped(heading, _WIDTH - 80, 2))]
-            lines += wrapped(_effect(change), _WIDTH - indent, 3)
+            lines: list[Element | str] = [
+                *map(bold, wrapped(heading, 0.9 * (self.width - indent), _MAX_LINES))
+            ]
+            lines += wrapped(_effect(change), self.width - indent, _MAX_LINES)
             for line in lines:
                 self.top += _LINE
                 yield text_at(indent, self.top, line)
             self.top += 5
         smaller = len(self.history.changes) - len(self.changes)
         if smaller:
-            self.top += _LINE
             note = f"{counted(smaller, 'smaller change')} not marked. Select a shorter period."
-            yield text_at(indent, self.top, note, opacity=0.75)
+            for line in wrapped(note, self.width - indent, 2):
+                self.top += _LINE
+                yield text_at(indent, self.top, line, opacity=0.75)
 
     def _where(self, choosers: set[str]) -> str:
         """Say which of the chart's choosing queue managers something concerns, unless all."""
@@ -323,14 +385,14 @@ def _amounts(results: Mapping[str, float]) -> list[str]:
     return [f"{format_amount(count)} {_WORDS[x]}" for x, count in without_empty(results).items()]
 
 
-def _shading(episode: Episode) -> dict[str, str | float]:
+def _shading(episode: Episode, *, is_standby: bool) -> dict[str, str | float]:
     """Return an episode's fill: red if messages failed or waited, orange if the host was out.
 
-    A host is out if the workload rules gave it no share.
+    A host is out if the workload rules gave it no share. For a declared standby, that is normal.
     """
     colour = _COLOURS["failed"] if episode.is_troubled else _COLOURS["waiting"]
     # Any other episode gets a transparent area, which still shows the tooltip.
-    is_shaded = episode.is_troubled or episode.is_excluded
+    is_shaded = episode.is_troubled or (episode.is_excluded and not is_standby)
     return {"fill": colour, "opacity": 0.16 if is_shaded else 0}
 
 

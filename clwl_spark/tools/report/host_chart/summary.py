@@ -9,13 +9,18 @@ host chose again.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, tzinfo
+from fnmatch import fnmatchcase
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
+from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.mq.text.lists import and_more
 from clwl_spark.rows import Row, group_by, pick, sum_by
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.shared.host_shares import Chosen, HostInterval, HostShare, HostShares
 
@@ -175,6 +180,8 @@ class QueueHistory:
     Attributes:
         width: the length of an interval.
         episodes: by host, the hosts that explain most first. None stands for refused puts.
+        standbys: the hosts that are declared to be standbys for the queue.
+        breaches: the times at which a host's messages broke an assertion.
     """
 
     name: str
@@ -185,6 +192,8 @@ class QueueHistory:
     episodes: dict[str | None, list[Episode]]
     changes: Sequence[Change]
     zone: tzinfo = UTC
+    standbys: Collection[str | None] = ()
+    breaches: Sequence[PeriodFinding] = ()
 
     @property
     def all_episodes(self) -> list[Episode]:
@@ -198,11 +207,17 @@ class QueueHistory:
 
 
 def summarize_queue(
-    name: str, shares: HostShares, width: timedelta, zone: tzinfo = UTC
+    name: str,
+    shares: HostShares,
+    width: timedelta,
+    zone: tzinfo = UTC,
+    findings: Sequence[PeriodFinding] = (),
+    standbys: Standbys = NO_STANDBYS,
 ) -> QueueHistory | None:
     """Build the content of one queue's chart; None if the queue has no messages.
 
     `shares` must have been read for this `name`, and `width` is the length of their intervals.
+    `findings` are those of the period.
     """
     # Applications can reach the queue under other names, such as an alias.
     names = {row.object_name for row in shares.rows if row.uses([name])}
@@ -217,7 +232,13 @@ def summarize_queue(
     if not intervals:
         return None
 
+    rows = [row for stretch in stretches for row in stretch]
+    queues = {name, *names, *(row.queue for row in rows if row.queue)}
+    findings = [finding for finding in findings if _concerns(finding, queues)]
     changes = _changes(stretches, width)
+    for change in changes:
+        if edits := list(dict.fromkeys(_edits_at(change, findings))):
+            change.text = edits[0] + and_more(len(edits) - 1)
     starts = [interval.starts_at for interval in intervals]
     start = min(starts)
     end = max(starts) + width
@@ -226,8 +247,42 @@ def summarize_queue(
         start = min(start, changes[0].at)
     episodes = _episodes(stretches, start, end)
     return QueueHistory(
-        name, start, end, width, intervals, _ranked(episodes, changes), changes, zone
+        name,
+        start,
+        end,
+        width,
+        intervals,
+        _ranked(episodes, changes),
+        changes,
+        zone,
+        standbys={row.host for row in rows if standbys.has(row.queue, row.host)},
+        breaches=[finding for finding in findings if _is_breach(finding)],
     )
+
+
+def _concerns(finding: PeriodFinding, queues: Collection[str]) -> bool:
+    """Return whether a finding is about one of some queues, or about a host as a whole."""
+    patterns = finding.queue.split(", ") if finding.queue else ["*"]
+    return any(fnmatchcase(queue, pattern) for queue in queues for pattern in patterns)
+
+
+def _is_breach(finding: PeriodFinding) -> bool:
+    return finding.kind == FindingKind.ASSERTION and not finding.is_accepted
+
+
+def _edits_at(change: Change, findings: Sequence[PeriodFinding]) -> Iterator[str]:
+    """Yield the objects that were changed, or changed back, between the stretches of a change."""
+    earliest = min((change.at, *(row.ends_at for row in change.before)))
+    latest = max(row.starts_at for row in change.after)
+    for finding in findings:
+        edit = finding.change
+        if finding.kind != FindingKind.CHANGE or edit is None:
+            continue
+        if finding.since and earliest <= finding.since <= latest:
+            yield edit.text
+        elif finding.until and earliest <= finding.until <= latest:
+            # `new` lists each value, if the attribute had several.
+            yield edit._replace(old=edit.new.rpartition(" -> ")[2], new=edit.old).text
 
 
 def _charted_choosers(stretches: Sequence[Stretch], name: str) -> set[Chooser]:

@@ -80,12 +80,12 @@ def replay_history(
         whole_lake = context.for_all_time().lake
         reality = Reality(whole_lake, extent, context.rule_set(), options)
         with sized_for(lake, [MESSAGES], extent.replayed):
-            result = _compare(context, reality, change, last_put)
+            result = _compare(context, reality, change, last_put, is_rehearsal=bool(start or end))
     return replace(result, changes=proposal.described, seconds=round(time.monotonic() - started, 3))
 
 
 def _compare(
-    context: Context, reality: Reality, change: TimedChange, last_put: int
+    context: Context, reality: Reality, change: TimedChange, last_put: int, *, is_rehearsal: bool
 ) -> ReplayedHistory:
     """Replay the period without and with the change, and collect the doubts about the result.
 
@@ -105,10 +105,13 @@ def _compare(
 
     doubts = replay_doubts(context, before, after, without_change.dispositions)
     doubts += unknown_limits(with_change.queues)
+    result = ReplayedHistory(
+        (), change.times.hull, without_change, with_change, is_rehearsal=is_rehearsal
+    )
     # Before an all-clear, look for harm that a replay cannot show.
-    if with_change.dispositions.assessment.verdict == Verdict.OK:
+    if result.judged.assessment.verdict == Verdict.OK:
         doubts += hidden_effects(context, change, real, after)
-    return ReplayedHistory((), change.times.hull, without_change, with_change, by_urgency(doubts))
+    return replace(result, doubts=by_urgency(doubts))
 
 
 def _replay_changed(reality: Reality, stages: Sequence[Stage], before: Side) -> Side:

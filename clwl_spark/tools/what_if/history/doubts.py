@@ -1,6 +1,5 @@
 """Find the reasons to distrust a replay: those of the real period, and those of the simulation."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import chain
 
@@ -33,6 +32,7 @@ from clwl_spark.tools.shared.mqsc.findings import Kind
 from clwl_spark.tools.what_if.history.change import TimedChange
 from clwl_spark.tools.what_if.history.depths import QueueDepth
 from clwl_spark.tools.what_if.history.extent import EARLIER
+from clwl_spark.tools.what_if.history.result import additional_harm
 from clwl_spark.tools.what_if.history.series import Stage, stage_in_force
 from clwl_spark.tools.what_if.history.side import Side
 from clwl_spark.tools.what_if.simulate import traffic_workload
@@ -62,21 +62,6 @@ def replay_doubts(
     ]
 
 
-def _additional_harm(counts: DispositionCounts, baseline: DispositionCounts) -> int:
-    """Count how many more messages go undelivered in `counts` than in `baseline`.
-
-    They are compared cause by cause, so that fewer failures of one cause cannot hide more of
-    another.
-    """
-    extra: Counter[tuple[str, str, str]] = Counter()
-    for side, sign in ((counts, 1), (baseline, -1)):
-        for ending, messages in side.endings:
-            if ending.is_harm:
-                extra[ending.disposition, ending.cause, ending.object] += sign * round(messages)
-    # Unary plus drops the negative counts.
-    return (+extra).total()
-
-
 def _rejected_puts(context: Context, before: Side) -> Iterator[Doubt]:
     missing = context.lake.count(MESSAGES.name) - before.puts()
     if missing > 0:
@@ -94,7 +79,7 @@ def _unexplained_harm(inquiry: Inquiry, simulated: DispositionCounts) -> Iterato
     """
     if not (has_records(inquiry.whole_lake) and inquiry.lake.exists(HOPS.name)):
         return
-    unexplained = _additional_harm(inquiry.dispositions, simulated)
+    unexplained = additional_harm(inquiry.dispositions, simulated)
     if unexplained > 0:
         yield Doubt(
             DoubtKind.RECORDED_FAILURES,
@@ -115,7 +100,7 @@ def _other_exits(context: Context) -> Iterator[Doubt]:
 
 def _earlier_messages(before: Side, after: Side) -> Iterator[Doubt]:
     earlier = after.dispositions(EARLIER)
-    harmed = _additional_harm(earlier, before.dispositions(EARLIER)) if earlier.problems else 0
+    harmed = additional_harm(earlier, before.dispositions(EARLIER)) if earlier.problems else 0
     if harmed > 0:
         yield Doubt(
             DoubtKind.NOT_CHECKED,

@@ -1,6 +1,8 @@
 """Decide when a change applies, and which puts and snapshots a period's result depends on."""
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import timedelta, tzinfo
 from typing import Final
 
 import pyarrow.compute as pc
@@ -16,6 +18,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.settings import parse_duration
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.tables import HOPS, RUNS
 from clwl_spark.tables import columns as c
@@ -82,7 +85,9 @@ def change_times(
         anchor = since + DAY
     else:
         anchor = next_midnight
-    until = END if end is None else micros_before("--end", end, anchor, zone)
+    until = (
+        END if end is None else _parse_end(end, since if start is not None else None, anchor, zone)
+    )
     if start is not None and until <= since:
         raise UsageError("--end is not later than --start")
     times = TimeRanges.of([(since, until)])
@@ -92,6 +97,14 @@ def change_times(
             "--start and --end"
         )
     return times
+
+
+def _parse_end(end: TimeOption, start: int | None, anchor: int, zone: tzinfo) -> int:
+    """Parse --end. After --start, a duration such as 4h is how long the change lasts."""
+    if start is not None and isinstance(end, str):
+        with suppress(UsageError, OverflowError):
+            return min(start + parse_duration(end) // timedelta(microseconds=1), END)
+    return micros_before("--end", end, anchor, zone)
 
 
 def find_extent(lake: Lake, first_put: int, last_put: int, changed: TimeRanges) -> Extent:

@@ -1,5 +1,6 @@
 """The result of replaying a period, and its verdict."""
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
@@ -16,6 +17,21 @@ from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE
 from clwl_spark.tools.what_if.history.depths import QueueDepth
 from clwl_spark.tools.what_if.options import WhatIfMethod
+
+
+def additional_harm(counts: DispositionCounts, baseline: DispositionCounts) -> int:
+    """Count how many more messages go undelivered in `counts` than in `baseline`.
+
+    They are compared cause by cause, so that fewer failures of one cause cannot hide more of
+    another.
+    """
+    extra: Counter[tuple[str, str, str]] = Counter()
+    for side, sign in ((counts, 1), (baseline, -1)):
+        for ending, messages in side.endings:
+            if ending.is_harm:
+                extra[ending.disposition, ending.cause, ending.object] += sign * round(messages)
+    # Unary plus drops the negative counts.
+    return (+extra).total()
 
 
 @dataclass(frozen=True)
@@ -67,6 +83,7 @@ class ReplayedHistory:
     Attributes:
         changes: the scripts and commands, without passwords.
         applies: when the change is in force.
+        is_rehearsal: the user has stated when it starts or ends.
     """
 
     changes: Sequence[str]
@@ -75,10 +92,26 @@ class ReplayedHistory:
     after: Outcome = field(default_factory=Outcome)
     doubts: Sequence[Doubt] = ()
     seconds: float = 0.0
+    is_rehearsal: bool = False
 
     @property
     def sides(self) -> dict[str, Outcome]:
         return {BEFORE: self.before, AFTER: self.after}
+
+    @property
+    def has_only_old_harm(self) -> bool:
+        """Whether a rehearsal has failures, but none that the period lacks without the change."""
+        after = self.after.dispositions
+        adds_harm = additional_harm(after, self.before.dispositions) > 0
+        return self.is_rehearsal and after.has_harm and not adds_harm
+
+    @property
+    def judged(self) -> DispositionCounts:
+        """The counts with the change that decide the verdict. A rehearsal's omit old failures."""
+        after = self.after.dispositions
+        if not self.has_only_old_harm:
+            return after
+        return after.without([count for count in after.counts if count.ending.is_harm])
 
     @property
     def assessment(self) -> Assessment:
@@ -87,10 +120,12 @@ class ReplayedHistory:
             nothing = Assessment(Verdict.UNKNOWN, "the period has no messages to replay.")
             return assess(None if self.doubts else nothing, self.doubts)
 
-        counted = self.after.dispositions.assessment
+        counted = self.judged.assessment
         summary = f"messages with the change: {self.after.text}. Without it: {self.before.text}."
         if self.after.text == self.before.text:
             summary = f"the counts are the same with and without the change: {self.after.text}."
+        if self.has_only_old_harm:
+            summary = f"the change adds no failures. {summary[0].upper()}{summary[1:]}"
         arrived_before = self.before.dispositions.progress["arrived"]
         arrived_after = self.after.dispositions.progress["arrived"]
         verdict = counted.verdict
