@@ -31,6 +31,10 @@ class Rotation(NamedTuple):
     channels: set[ChannelKey]
 
     @property
+    def qmgr(self) -> str:
+        return next(iter(self.routes)).qmgr
+
+    @property
     def is_uneven(self) -> bool:
         """Whether the puts have different routes, so that their own shares do not hold."""
         return len(set(self.routes.values())) > 1

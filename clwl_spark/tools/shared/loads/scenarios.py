@@ -499,6 +499,8 @@ class _Flows:
         self.sample_sizes: dict[Put, int] = {}
         self._samples = Memo(_KEPT_SAMPLES)
         self.changed: set[Put] = set()
+        self._uneven: list[Rotation] = []
+        self._had_messages = np.zeros(0, np.bool_)
         self._follow(self.flow_hops)
         self._add(self.puts, 1)
         rotations = self._balance()
@@ -609,14 +611,16 @@ class _Flows:
 
     def _balance(self) -> list[Rotation]:
         """Give competing puts the shares that they have together. Return their rotations."""
-        uneven = []
-        for rotation in self.rotations(self.places):
+        touched = self._qmgrs_with_new_rotations()
+        uneven = [rotation for rotation in self._uneven if rotation.qmgr not in touched]
+        for rotation in self.rotations(put for put in self.places if put.qmgr in touched):
             choosing = [put for put, routes in rotation.routes.items() if len(routes) > 1]
             if choosing and rotation.is_uneven:
                 uneven.append(rotation)
                 self._note(choosing, Estimate.COMPETITION)
             elif len({self.places[put].hop.plan[c.RESOLVED_OBJECT] for put in choosing}) > 1:
                 self._note(choosing, Estimate.ORDER)
+        self._uneven = uneven
 
         for _ in range(_BALANCING_ROUNDS):
             before = self.sampled
@@ -629,6 +633,18 @@ class _Flows:
                 break
             self._connect(changed)
         return uneven
+
+    def _qmgrs_with_new_rotations(self) -> set[str]:
+        """Return the queue managers on which the routes, or the places in use, have changed.
+
+        A failure leaves the rotations of most as they were when these flows were last balanced.
+        """
+        has_messages = self.circuit.messages.round(_DIGITS).any(axis=1)
+        had_messages = np.pad(self._had_messages, (0, len(has_messages) - len(self._had_messages)))
+        self._had_messages = has_messages
+        switched = np.flatnonzero(has_messages != had_messages).tolist()
+        keys = chain(self.changed, (self.nodes.keys[number] for number in switched))
+        return {key.qmgr for key in keys if isinstance(key, Put)}
 
     def rotations(self, puts: Iterable[Put]) -> Iterator[Rotation]:
         by_qmgr = defaultdict(list)
