@@ -24,6 +24,7 @@ from clwl_spark.routing.paths.failed_puts import not_ingested_ending
 from clwl_spark.routing.paths.flow_hops import FlowHop, evaluate_hop, publication_arrivals
 from clwl_spark.routing.paths.flows import Flow, build_flow
 from clwl_spark.routing.paths.hops import build_hop
+from clwl_spark.routing.paths.known_plans import KnownPlans, known_plans
 from clwl_spark.routing.paths.later_hops import with_later_hops
 from clwl_spark.routing.paths.model import MAX_HOPS, Ending, Hop, Put
 from clwl_spark.routing.paths.network import Network
@@ -238,7 +239,10 @@ class Paths:
         for start in range(0, len(unplanned), _MAX_REQUESTS_PER_PASS):
             batch = unplanned[start : start + _MAX_REQUESTS_PER_PASS]
             topology = self.network.snapshot.topology_for(batch)
-            self.plans.update(plan_requests(batch, topology, rules))
+            planned = plan_requests(batch, topology, rules)
+            self.plans.update(planned)
+            if known := self._known_plans():
+                known.add(planned)
         return pick(self.plans, requests)
 
     def unplanned(self, requests: Collection[Request]) -> list[Request]:
@@ -247,9 +251,15 @@ class Paths:
         if missing and self.shortcut:
             self.plans.update(self.shortcut(missing))
             missing = self._without_plan(missing)
+        if missing and (known := self._known_plans()):
+            self.plans.update(known.find(missing))
+            missing = self._without_plan(missing)
         if self.rule_set.exit_function:
             return missing  # An exit must see only the puts that are really made.
         return self._without_plan(with_later_hops(self.network, missing))
+
+    def _known_plans(self) -> KnownPlans | None:
+        return known_plans(self.network.snapshot, replace(self.rule_set, is_onward=True))
 
     def _without_plan(self, requests: Iterable[Request]) -> list[Request]:
         return [request for request in requests if request not in self.plans]

@@ -4,7 +4,7 @@ Source: SEMANTICS 2 to 5 and 7, P33; CONTRACT, "JSON of a few commands".
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from functools import lru_cache
 from itertools import groupby
@@ -199,6 +199,16 @@ def plan_requests(
     with topology.planning(len(requests)):
         draft = planner.draft(rows, types)
         return {_request_for_plan(planned): planned for planned in _apply_rules(planner, draft)}
+
+
+def relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
+    """Return a plan as that of the same put in another snapshot, which routes it alike."""
+    plan_id = {c.PLAN_ID: spark_hash(request)}
+    return replace(
+        plan,
+        plan=plan.plan | plan_id | {c.SNAPSHOT_ID: request.snapshot_id},
+        candidates=[candidate | plan_id for candidate in plan.candidates],
+    )
 
 
 def replan_with_statuses(

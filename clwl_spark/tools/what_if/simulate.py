@@ -123,7 +123,9 @@ def simulate_change(
         lake.expect(MESSAGES.name)
 
     context.progress("planning", 0, 1)
-    workload = traffic_workload(lake, effect.before, puts, sides.changed)
+    # The review follows the possible puts, unless the user chose some or a queue manager is ended.
+    reviewed = () if puts or sides.down else effect.possible_puts(members=True)
+    workload = traffic_workload(lake, effect.before, puts, sides.changed, ahead=reviewed)
     workload = workload or possible_workload(effect)
     flows, findings, assessment = _judge(context, proposal, applied, workload)
     # A put that is only possible blocks no channel.
@@ -300,12 +302,17 @@ def _run_proposal(context: Context, proposal: Proposal) -> _Applied:
 
 
 def traffic_workload(
-    lake: Lake, paths: Paths, puts: Sequence[PutVolume], changed: Snapshot
+    lake: Lake,
+    paths: Paths,
+    puts: Sequence[PutVolume],
+    changed: Snapshot,
+    ahead: Sequence[Put] = (),
 ) -> Workload | None:
     """Return a what-if's message counts by put: `puts`, else the lake's messages, else None.
 
     `paths` are those before the change, and `changed` is the snapshot after it. The MAXMSGL values
-    of both decide into which ranges of length the messages are grouped.
+    of both decide into which ranges of length the messages are grouped. `ahead` has puts that the
+    caller follows next, which can share a planning pass with the messages.
     """
     snapshot = paths.network.snapshot
     snapshot_id = paths.network.snapshot_id
@@ -319,6 +326,8 @@ def traffic_workload(
     workload = _lake_workload(lake, paths, changed) if has_messages else None
     if workload is None or not any(put.persistence for put in workload.messages):
         return workload
+
+    paths.plans_of([put.request(snapshot_id) for put in (*workload.messages, *ahead)])
 
     # Keep persistent and nonpersistent messages apart only where that matters to their paths. The
     # workload is cached, with its flows, by the puts that still have a persistence.

@@ -25,8 +25,7 @@ from clwl_spark.routing.paths.entry_points import entry_points
 from clwl_spark.routing.paths.flows import Flow, flow_of_stopped_sender
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.network import Network, definition_affects_paths
-from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests
-from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.routing.paths.put_plans import PutPlan, plan_requests, relabel_plan
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.snapshots.comparison import CONFIGURATION_TABLES
 from clwl_spark.snapshots.snapshot import Memo, Snapshot, every_row
@@ -215,7 +214,7 @@ class Effect:
             plan = self.before.plans.get(request._replace(snapshot_id=old_id))
             if plan and self._keeps_plan(request):
                 is_same_snapshot = request.snapshot_id == old_id
-                reusable[request] = plan if is_same_snapshot else _relabel_plan(plan, request)
+                reusable[request] = plan if is_same_snapshot else relabel_plan(plan, request)
         return reusable
 
     def _keeps_plan(self, request: Request) -> bool:
@@ -271,7 +270,7 @@ def plan_together(effects: Sequence[tuple[Effect, Collection[Put]]]) -> None:
     rules = replace(before.rule_set, is_onward=True)
     for temporary_request, plan in plan_requests(origins, topology, rules).items():
         paths, request = origins[temporary_request]
-        paths.plans[request] = _relabel_plan(plan, request)
+        paths.plans[request] = relabel_plan(plan, request)
 
 
 def _planning_rows(
@@ -289,12 +288,3 @@ def _planning_rows(
 
 def _differs_except(row: ChangedRow, ignored: Collection[str]) -> bool:
     return len(row.versions) == 1 or not set(row.columns).issubset(ignored)
-
-
-def _relabel_plan(plan: PutPlan, request: Request) -> PutPlan:
-    plan_id = {c.PLAN_ID: spark_hash(request)}
-    return replace(
-        plan,
-        plan=plan.plan | plan_id | {c.SNAPSHOT_ID: request.snapshot_id},
-        candidates=[candidate | plan_id for candidate in plan.candidates],
-    )
