@@ -67,7 +67,7 @@ from clwl_spark.tools.report.estate import (
 )
 from clwl_spark.tools.report.history import routed_endings
 from clwl_spark.tools.report.lake_paths import snapshot_paths
-from clwl_spark.tools.report.traffic import first_hop_traffic
+from clwl_spark.tools.report.traffic import busiest_puts
 from clwl_spark.tools.what_if.simulate import Proposal, apply_proposal
 
 _MAX_ROWS: Final = 500
@@ -330,7 +330,7 @@ def describe_object(
     objects = snapshot_inventory(context, snapshot, changes)
     queues = objects.with_status(objects.rows(QUEUES, pc.field(c.QUEUE) == name))
     topics = objects.rows(TOPICS, pc.field(c.TOPICSTR) == name)
-    puts = (put for put in first_hop_traffic(context).puts if put[c.OBJECT_NAME] == name)
+    puts = (put for put in busiest_puts(context) if put[c.OBJECT_NAME] == name)
     senders = Counter(sum_by((put[c.QMGR], put["messages"]) for put in puts))
     # Add the queue managers that could put to it: the members of its clusters, and then its hosts.
     definitions = [*queues, *topics]

@@ -415,7 +415,8 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "problems": [_ENDING | {"messages": float}],
         "problems_by_cause": [_ENDING | {"messages": float, "qmgrs": str}],
         "rejected": {"*": int},
-        "puts": [_PUT | {"messages": int}],
+        "why_rejected": {"*": str},
+        "puts": [_PUT | {"messages": float}],
         "failures": [_all(str, "qmgr object_name") | _all(int, "reason messages")],
     },
 }

@@ -17,7 +17,7 @@ from clwl_spark.tables import MESSAGE_CHANNELS, MESSAGES, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.explorer.objects import snapshot_inventory
 from clwl_spark.tools.report.estate import Document, Inventory
-from clwl_spark.tools.report.traffic import first_hop_traffic
+from clwl_spark.tools.report.traffic import busiest_puts
 from clwl_spark.tools.where.own_values import kept_spellings, puts_with_value
 from clwl_spark.tools.where.where import parse_message_identifier
 
@@ -74,7 +74,7 @@ def _searchable_codes(upper: str) -> list[Row]:
 
 
 def _searchable_names(context: Context, objects: Inventory) -> Iterator[Row]:
-    puts = first_hop_traffic(context).puts
+    puts = busiest_puts(context)
     published = [put[c.OBJECT_NAME] for put in puts if put[c.OBJECT_TYPE] == ObjectType.TOPIC]
     # `receivers` is keyed by queue manager, and `members` by cluster.
     names_by_kind = {

@@ -95,7 +95,7 @@ def _warm_up(context: Context) -> None:
         recorded = recorded_puts(context, paths)
         # The estimated flows are drawn in advance only for a lake with messages that are not
         # routed.
-        if whole_path_traffic(context).first_hops.outcomes == 0 and recorded:
+        if not whole_path_traffic(context).history.routed.outcomes and recorded:
             draw_flows(context)
         paths.explore(recorded)
         # The answers are discarded, so any queue manager and queue will do.

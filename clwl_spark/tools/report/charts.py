@@ -10,17 +10,13 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
-from pyspark.sql import DataFrame
-
 from clwl_spark.lakehouse.counts.covered_period import covered_period
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.rows import Row, json_list
 from clwl_spark.tables import OUTCOMES
-from clwl_spark.tables.counts import BUCKET
-from clwl_spark.tables.timestamps import to_epoch_micros
-from clwl_spark.tools.report.aggregate import bucket_width
+from clwl_spark.tools.report.buckets import bucket_width
 from clwl_spark.tools.report.endings import RoutedFlow
 from clwl_spark.tools.report.host_chart.drawing import draw_history
 from clwl_spark.tools.report.host_chart.summary import QueueHistory, summarize_queue
@@ -59,27 +55,21 @@ def _chart_json(history: QueueHistory) -> Row:
     }
 
 
-def read_charts(
-    lake: Lake, names: Sequence[str], all_shares: DataFrame | None = None
-) -> HostCharts:
+def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     """Return the charts of the most eventful of some queues, over a lake's period.
 
     `names` are the queues to compare. A queue is eventful if some of its messages moved to another
     host, waited or failed. If none is, only the first queue with messages gets a chart.
-    `all_shares` is as in `read_host_shares`.
     """
     # Without names or routed puts, there is nothing to draw.
     period = covered_period(lake) if names and lake.exists(OUTCOMES.name) else None
     if not (period and period.first_put and period.last_put):
         return HostCharts([], len(names))
 
-    # Choose the time that one bar covers, in microseconds.
-    first_put = to_epoch_micros(period.first_put)
-    width = bucket_width(first_put, to_epoch_micros(period.last_put), _MAX_BARS)
-    width += -width % BUCKET  # The stored counts are no finer.
+    width = bucket_width(period.first_put, period.last_put, _MAX_BARS)
     # `with_approach` adds the hops that lead to a queue, because messages that are held up before a
     # gateway explain a gap in its arrivals. A queue without messages has the history None.
-    shares = read_host_shares(lake, names, width=width, with_approach=True, all_shares=all_shares)
+    shares = read_host_shares(lake, names, width=width, with_approach=True)
     length = timedelta(microseconds=width)
     histories = (summarize_queue(name, shares, length, lake_zone(lake)) for name in names)
     # A history's `size` is its number of messages that moved, waited or failed.

@@ -65,14 +65,10 @@ def show(_context: Context, _options: ReportOptions, result: ReportResult) -> Te
     history = result.traffic.history
     yield from verdict_lines(result.traffic.now)
     yield history.routed.period.text
-    yield totals_text(result.data)
+    yield totals_text(result.traffic)
     if basis := history.routed.basis:
         yield basis.text
     yield from cause_lines(history, _SHOWN_CAUSES)
-    if not history.causes:
-        yield from (
-            f"  {at}. {x.summary}" for at, x in enumerate(result.surprises[:_SHOWN_CAUSES], 1)
-        )
     yield f"Report: {result.file}"
 
 

@@ -1,21 +1,24 @@
-"""Sum the view `counted_endings` by flow and over time, for the report and the explorer.
+"""Sum the table `traffic` by flow and over time, for the report and the explorer.
 
 A *flow* is the messages of one put that ended in one way. The flows of a put with a doubt are
 *unconfirmed*.
 """
 
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, tzinfo
 from typing import Any, Final, NamedTuple
 
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
+from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.basis import Basis, read_basis
 from clwl_spark.lakehouse.backlogs.corrections.trust import read_trust
-from clwl_spark.lakehouse.counts.applications import applications_by_cause
-from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod, covered_period
+from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod, period_of_totals
 from clwl_spark.lakehouse.counts.dispositions import (
+    NOT_FOLLOWED,
     CompletedHops,
     DispositionCounts,
     complete_hops,
@@ -24,7 +27,7 @@ from clwl_spark.lakehouse.counts.dispositions import (
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
-from clwl_spark.lakehouse.views.frames import open_views_over
+from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.paths.findings import Applications
 from clwl_spark.routing.paths.model import Put, StoredCause
@@ -35,41 +38,30 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import HOP_ENDINGS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, OUTCOME_HOP, WEIGHT
 from clwl_spark.tables.days import round_down_sql
-from clwl_spark.tables.hops import COPIES, ENDING_ID, FIRST_PLAN_ID
-from clwl_spark.tables.timestamps import SECOND
-from clwl_spark.tools.report.aggregate import chart_width
+from clwl_spark.tables.hops import CAUSE, COPIES, DISPOSITION, ENDING_ID, FIRST_PLAN_ID, HOP
+from clwl_spark.tools.report.buckets import bucket_width
 from clwl_spark.tools.report.outages import read_outages
+from clwl_spark.tools.report.published import published
 
 _MAX_BARS: Final = 120
 _STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' THEN 'unknown'
-    WHEN disposition = 'delivered' THEN 'ok' ELSE 'warn' END AS state"""
-_BY_FLOW: Final = f"""
-    SELECT {_STATE}, cause, cause_qmgr, cause_object, f.qmgr,
-           coalesce(f.object_name, '') AS object_name, coalesce(f.object_qmgr, '') AS object_qmgr,
-           coalesce(f.object_type, 'QUEUE') AS object_type, disposition, final_qmgr, final_reason,
-           detail, fix, {{is_unconfirmed}} AS is_unconfirmed, sum(messages) AS {COUNT},
-           min(unix_micros(put_time)) AS {LEAST}, max(unix_micros(last_put)) AS {GREATEST}
-    FROM {{source}}
-    GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"""  # noqa: S608
-_BY_TIME: Final = f"""
-    SELECT {_STATE}, cause, cause_qmgr, cause_object, progress,
-           BUCKET_START AS bucket,
-           sum(messages) AS messages
-    FROM counted_endings WHERE put_time IS NOT NULL
-    GROUP BY 1, 2, 3, 4, 5, 6"""  # noqa: S608
-_WITHOUT_DOUBTS: Final = _BY_FLOW.format(
-    is_unconfirmed="messages = 0", source="counted_endings AS f"
-)
-_WITH_DOUBTS: Final = _BY_FLOW.format(
-    is_unconfirmed="d.qmgr IS NOT NULL",
-    source="""doubted_puts AS d
-    RIGHT JOIN counted_endings AS f ON f.snapshot_id = d.snapshot_id AND f.qmgr = d.qmgr
-      AND f.object_name = d.object_name AND f.object_qmgr = d.object_qmgr""",
-)
-"""A doubt, such as a missing channel status, is an ending without copies. The view omits those."""
+    WHEN disposition = 'delivered' THEN 'ok' ELSE 'warn' END"""
+_STORED_CAUSE: Final = (CAUSE, "cause_qmgr", "cause_object")
+_ROOT_CAUSE: Final = ("state", *_STORED_CAUSE)
+_PUT: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+_END: Final = (DISPOSITION, "final_qmgr", "final_reason", "detail", "fix")
+_IS_UNCONFIRMED: Final = "is_unconfirmed"
+_NOT_FOLLOWED: Final = {
+    CAUSE: NOT_FOLLOWED,
+    "cause_object": "",
+    "final_reason": 0,
+    "detail": "the path was not followed to its end",
+    "fix": f"Run `clwl route --hops {DAILY_HOPS}` or `clwl daily`",
+}
+"""The values for the nulls that `traffic` has if the end of a path is not stored."""
 
 PutNames = tuple[str, str, str, str]
 
@@ -134,14 +126,16 @@ class RoutedEndings:
     """How a period's messages ended, each under the snapshot of its own time.
 
     Attributes:
+        outcomes: the applications' puts. A publication has one for each route that it takes.
         width: the length of a time bucket, in microseconds.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
     counts: DispositionCounts = field(default_factory=DispositionCounts)
+    outcomes: int = 0
     flows: Sequence[RoutedFlow] = ()
     bars: Sequence[Bar] = ()
-    width: int = SECOND
+    width: int = BUCKET
     outages: Sequence[Row] = ()
     basis: Basis | None = None
     applications: Applications = field(default_factory=Applications)
@@ -149,42 +143,73 @@ class RoutedEndings:
 
 
 def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
-    period = covered_period(lake)
+    source = read_counts(lake)
+    period = period_of_totals(source.totals, lake.span)
     zone = lake_zone(lake)
     if not (period.first_put and period.last_put):
         return RoutedEndings(period, zone=zone)
-    width = max(SECOND, chart_width(lake, period.first_put, period.last_put, _MAX_BARS))
-    completed = complete_hops(read_counts(lake, width))
+    width = bucket_width(period.first_put, period.last_put, _MAX_BARS)
+    completed = complete_hops(source)
     collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)
+    outcomes = source.totals.filter(pc.field(HOP) == OUTCOME_HOP)[WEIGHT]
+    traffic = _without_nulls(published(lake, "traffic"))
     # Flagging the puts with a doubt needs a join, which is left out if there is no doubt.
     has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
-    by_flow = _WITH_DOUBTS if has_doubts else _WITHOUT_DOUBTS
-    frames = {
-        "counted_current": completed.hops,
-        HOP_ENDINGS.name: completed.endings(),
-        ROUTE_PLANS.name: completed.source.plans,
-    }
-    with open_views_over(lake, ["counted_endings"], frames) as views:
-        views.add("doubted_puts", _doubted_puts(completed))
-        flows = as_tuples(collect(views.query(by_flow)))
-        bars = views.query(
-            _BY_TIME.replace("BUCKET_START", round_down_sql("put_time", width, zone))
-        ).collect()
     return RoutedEndings(
         period,
         counts,
-        sorted(_as_flow(row) for row in flows),
-        sorted(
-            Bar(RootCause(*cause), progress, start, count)
-            for *cause, progress, start, count in bars
-        ),
+        pc.sum(outcomes).as_py(),
+        _flows(traffic, _doubted_puts(completed) if has_doubts else None, collect),
+        _bars(traffic, width, zone),
         width,
-        read_outages(completed.source),
-        read_basis(lake, period, read_trust(completed.source, counts)),
-        applications_by_cause(completed.source),
+        read_outages(source),
+        read_basis(lake, period, read_trust(source, counts)),
+        _applications(traffic),
         zone,
     )
+
+
+def _without_nulls(traffic: DataFrame) -> DataFrame:
+    """Give the rows of `traffic` a `state`, and a value in each column that flows are keyed by."""
+    on_sender = {name: F.coalesce(name, c.QMGR) for name in ("cause_qmgr", "final_qmgr")}
+    defaults = {c.OBJECT_NAME: "", c.OBJECT_QMGR: "", c.OBJECT_TYPE: "QUEUE", **_NOT_FOLLOWED}
+    filled = {name: F.coalesce(name, F.lit(value)) for name, value in defaults.items()}
+    return traffic.withColumns({"state": F.expr(_STATE), **on_sender, **filled})
+
+
+def _flows(traffic: DataFrame, doubted: DataFrame | None, collect: Collect) -> list[RoutedFlow]:
+    if doubted is None:
+        traffic = traffic.withColumn(_IS_UNCONFIRMED, F.lit(False))
+    else:
+        marked = doubted.withColumn(_IS_UNCONFIRMED, F.lit(True))
+        traffic = traffic.join(marked, [c.SNAPSHOT_ID, *_PUT], "left")
+    is_unconfirmed = F.coalesce(_IS_UNCONFIRMED, F.lit(False)).alias(_IS_UNCONFIRMED)
+    sums = traffic.groupBy(*_ROOT_CAUSE, *_PUT, c.OBJECT_TYPE, *_END, is_unconfirmed).agg(
+        F.sum(WEIGHT).alias(COUNT),
+        F.min(F.unix_micros(FIRST_PUT)).alias(LEAST),
+        F.max(F.unix_micros(LAST_PUT)).alias(GREATEST),
+    )
+    return sorted(map(_as_flow, as_tuples(collect(sums))))
+
+
+def _bars(traffic: DataFrame, width: int, zone: tzinfo) -> list[Bar]:
+    bucket = F.expr(round_down_sql(c.PUT_TIME, width, zone)).alias("bucket")
+    sums = traffic.groupBy(*_ROOT_CAUSE, "progress", bucket).agg(F.sum(WEIGHT).alias(WEIGHT))
+    return sorted(
+        Bar(RootCause(*cause), progress, start, messages)
+        for *cause, progress, start, messages in as_tuples(to_arrow(sums))
+        if start is not None
+    )
+
+
+def _applications(traffic: DataFrame) -> Applications:
+    named = traffic.where(F.col(c.APPLICATION).isNotNull() & (F.col("state") != "ok"))
+    sums = named.groupBy(*_STORED_CAUSE, c.APPLICATION).agg(F.sum(WEIGHT).alias(WEIGHT))
+    by_cause: dict[tuple[str, ...], Counter[str]] = defaultdict(Counter)
+    for *cause, application, messages in as_tuples(to_arrow(sums)):
+        by_cause[tuple(cause)][application] = messages
+    return Applications(dict(by_cause))
 
 
 def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
@@ -201,7 +226,7 @@ def _collect_by_latest_classes(lake: Lake, rule_set: RuleSet) -> Collect:
 
 
 def _as_flow(row: Sequence[Any]) -> RoutedFlow:
-    """Convert a row of `_BY_FLOW`, whose columns are in the order of the record's fields."""
+    """Convert a row of sums, whose columns are in the order of the record's fields."""
     state, kind, cause_qmgr, cause_object, qmgr, name, object_qmgr, object_type, *ending = row
     cause = RootCause(state, kind, cause_qmgr, cause_object)
     return RoutedFlow(cause, (qmgr, name, object_qmgr, object_type), *ending)
@@ -215,6 +240,5 @@ def _doubted_puts(completed: CompletedHops) -> DataFrame:
     """
     doubts = completed.endings().where(f"{COPIES} = 0").select(ENDING_ID)
     hops = doubts.join(completed.hops, ENDING_ID).select(c.SNAPSHOT_ID, FIRST_PLAN_ID).distinct()
-    names = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
-    puts = completed.source.plans.select(c.PLAN_ID, *names).toDF(FIRST_PLAN_ID, *names)
-    return hops.join(puts, FIRST_PLAN_ID).select(c.SNAPSHOT_ID, *names).distinct()
+    puts = completed.source.plans.select(c.PLAN_ID, *_PUT).toDF(FIRST_PLAN_ID, *_PUT)
+    return hops.join(puts, FIRST_PLAN_ID).select(c.SNAPSHOT_ID, *_PUT).distinct()

@@ -6,6 +6,7 @@
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from operator import attrgetter, itemgetter
 from typing import Final
 
 from clwl_spark.errors import UsageError
@@ -18,6 +19,7 @@ from clwl_spark.lakehouse.summary.guesses import count_guessed_harm
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES, read_account
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding, Impact, put_names
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
@@ -189,6 +191,27 @@ class History:
             dict(zip(_PUT_KEYS, names, strict=True), messages=round(sums[names], 6))
             for names in busiest
         ]
+
+    def refusals(self) -> list[Row]:
+        """Return the puts that their senders refused, by reason code, with the most first.
+
+        `asked` counts all messages of the put, and `snapshot_id` was in force at the last refusal.
+        """
+        asked = sum_by((flow.names, flow.messages) for flow in self.routed.flows)
+        refused = (flow for flow in self.routed.flows if flow.disposition == Disposition.REFUSED)
+        rows = []
+        for (names, reason), flows in group_by(refused, attrgetter("names", "reason")).items():
+            last_put = max(flow.last_put for flow in flows)
+            rows.append(
+                dict(
+                    zip(_PUT_KEYS, names, strict=True),
+                    reason=reason,
+                    messages=round(sum(flow.messages for flow in flows)),
+                    asked=round(asked[names]),
+                    snapshot_id=(self.present and self.present.catalog.in_force(last_put)) or "",
+                )
+            )
+        return sorted(rows, key=itemgetter("messages"), reverse=True)
 
     def to_json(self) -> Row:
         present = self.present

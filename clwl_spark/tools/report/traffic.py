@@ -1,7 +1,10 @@
 """Summarise the routed messages: over time, by put and by failure."""
 
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final
+
+from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
@@ -11,53 +14,42 @@ from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.findings import Finding
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import Row, json_list, optional_json
-from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES
-from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import to_arrow
+from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tools.diagnose.result import Diagnosis
-from clwl_spark.tools.report.aggregate import NothingRoutedError, sum_choices
-from clwl_spark.tools.report.data import Failures
 from clwl_spark.tools.report.history import History, read_history, routed_endings
 from clwl_spark.tools.report.lake_paths import snapshot_paths
-from clwl_spark.tools.report.reading import (
-    LISTED_PUTS,
-    busiest_puts,
-    latest_snapshot,
-    outcome_counts,
-    read_failures,
-)
+from clwl_spark.tools.report.page import why_rejected
+from clwl_spark.tools.report.published import published
 
 _MAX_PUTS: Final = 10_000
+_LISTED_REFUSALS: Final = 20
 
 
-@dataclass(frozen=True, slots=True)
-class Traffic:
-    """The period's first hops, in all snapshots. It is empty if nothing was routed.
+def busiest_puts(context: Context) -> list[Row]:
+    """Return the senders and names with the most routed messages, until the lake changes."""
 
-    Attributes:
-        failed: the number of outcomes with a reason code.
-        puts: the busiest combinations of sender and object, busiest first.
-        failures: the most frequent failures.
-    """
+    def read() -> list[Row]:
+        if not context.lake.exists(OUTCOMES.name):
+            return []
+        put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
+        messages = F.round(F.sum(WEIGHT)).cast("bigint").alias(WEIGHT)
+        sums = published(context.lake, "traffic").groupBy(*put).agg(messages)
+        return to_arrow(sums.orderBy(F.desc(WEIGHT), *put).limit(_MAX_PUTS)).to_pylist()
 
-    outcomes: int = 0
-    failed: int = 0
-    puts: tuple[Row, ...] = ()
-    failures: Failures = field(default_factory=Failures)
-
-    def to_json(self) -> Row:
-        return {
-            "outcomes": self.outcomes,
-            "failed": self.failed,
-            "rejected": dict(self.failures.rejected),
-            "puts": list(self.puts[:LISTED_PUTS]),
-            "failures": [asdict(failure) for failure in self.failures.rows],
-        }
+    return context.cached("busiest puts", ACCOUNT_TABLES, read)
 
 
-def first_hop_traffic(context: Context) -> Traffic:
-    """Return cached counts of the routed messages by put and failure."""
-    tables = (OUTCOMES.name, HOPS.name, HELD_COUNTS.name, REJECTED_MESSAGES.name)
-    return context.cached("traffic", tables, lambda: _aggregate_outcomes(context.lake))
+def count_rejected(lake: Lake) -> dict[str, int]:
+    """Count the period's rejected messages by error, most frequent first."""
+    if not lake.exists(REJECTED_MESSAGES.name):
+        return {}
+    error = F.coalesce(c.ERROR, F.lit("")).alias(c.ERROR)
+    counts = lake.read(REJECTED_MESSAGES.name).groupBy(error).agg(F.count("*").alias(WEIGHT))
+    return dict(counts.orderBy(F.desc(WEIGHT), c.ERROR).collect())
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,17 +60,18 @@ class WholePaths:
     is that of the daily job which writes the report.
     """
 
-    first_hops: Traffic
-    dispositions: DispositionCounts
-    diagnosis: Diagnosis | None = None
-    history: History = field(default_factory=History)
+    history: History
+    rejected: Mapping[str, int] = field(default_factory=dict)
     job_verdict: Assessment | None = None
 
-    @classmethod
-    def of(cls, first_hops: Traffic, history: History) -> "WholePaths":
-        """Combine the counts of the first hop with those of the whole paths."""
-        diagnosis = history.present.diagnosis if history.present else None
-        return cls(first_hops, history.routed.counts, diagnosis, history)
+    @property
+    def dispositions(self) -> DispositionCounts:
+        return self.history.routed.counts
+
+    @property
+    def diagnosis(self) -> Diagnosis | None:
+        """The diagnosis of the latest valid snapshot, if there is one."""
+        return self.history.present.diagnosis if self.history.present else None
 
     @property
     def causes(self) -> list[Finding]:
@@ -136,13 +129,24 @@ class WholePaths:
         counts = self.dispositions.to_json() | {"problems_by_cause": by_cause}
         latest = self.history_json() | {"diagnosis": optional_json(self.diagnosis)}
         # Only the pages list healthy puts. The JSON of `clwl report` names those with a problem.
-        latest["history"] |= {"puts": self.history.busiest_puts()}
-        return self.first_hops.to_json() | counts | self.assessment.to_json() | latest
+        puts = self.history.busiest_puts()
+        latest["history"] |= {"puts": puts}
+        refusals = self.history.refusals()
+        first_hops = {
+            "outcomes": self.history.routed.outcomes,
+            "failed": sum(refusal[WEIGHT] for refusal in refusals),
+            "failures": refusals[:_LISTED_REFUSALS],
+            "rejected": dict(self.rejected),
+            "why_rejected": {error: why_rejected(error) for error in self.rejected},
+            "puts": puts,
+        }
+        return first_hops | counts | self.assessment.to_json() | latest
 
 
 def whole_path_traffic(context: Context) -> WholePaths:
     """Return routed message counts by final fate, and the latest configuration's faults."""
-    return WholePaths.of(first_hop_traffic(context), period_history(context))
+    rejected = context.cached("rejected", ACCOUNT_TABLES, lambda: count_rejected(context.lake))
+    return WholePaths(period_history(context), rejected)
 
 
 def period_history(context: Context) -> History:
@@ -160,17 +164,7 @@ def period_history(context: Context) -> History:
     return context.cached(key, ACCOUNT_TABLES, read)
 
 
-def _aggregate_outcomes(lake: Lake) -> Traffic:
-    if not lake.exists(OUTCOMES.name):
-        return Traffic()
-    try:
-        aggregate = sum_choices(lake).first_hops
-    except NothingRoutedError:
-        return Traffic()
-    outcomes, failed = outcome_counts(aggregate)
-    return Traffic(
-        outcomes,
-        failed,
-        busiest_puts(aggregate, _MAX_PUTS),
-        read_failures(lake, aggregate, failed),
-    )
+def latest_snapshot(lake: Lake) -> str:
+    """Return the ID of the snapshot that commands use by default; blank if none is valid."""
+    catalog = snapshot_catalog(lake, or_empty=True)
+    return catalog.chosen(None) if catalog.valid else ""

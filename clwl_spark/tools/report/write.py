@@ -1,44 +1,46 @@
 """Write the HTML report: the explorer's documents about the routed messages, in one file."""
 
+import shlex
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from html import escape
 from pathlib import Path
 from typing import Final
 
 from clwl_spark.cli.screen.output_files import html_page, write_page
+from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
+from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.mq.vocabulary import REASON_TEXTS, STATUS_TIERS
-from clwl_spark.routing.options import route_options
-from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS
+from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.rows import Row, group_by, json_list
-from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
+from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES
+from clwl_spark.tools.conform.conform import conform
+from clwl_spark.tools.conform.match import ALL_RECORDS
+from clwl_spark.tools.conform.model import Conformity
 from clwl_spark.tools.report.causes import ListedCause
 from clwl_spark.tools.report.charts import main_queues, read_charts
-from clwl_spark.tools.report.data import ReportData
+from clwl_spark.tools.report.details import busiest_publications, busiest_shares
 from clwl_spark.tools.report.estate import Inventory, map_estate
-from clwl_spark.tools.report.history import History, read_history
-from clwl_spark.tools.report.page import (
-    conformity_section,
-    report_page,
-    route_document,
-    route_findings,
-    surprise_json,
-)
-from clwl_spark.tools.report.reading import read_report
+from clwl_spark.tools.report.history import History, read_history, routed_endings
+from clwl_spark.tools.report.page import conformity_section, report_page
 from clwl_spark.tools.report.repairs import Status
-from clwl_spark.tools.report.traffic import Traffic, WholePaths
+from clwl_spark.tools.report.traffic import WholePaths, count_rejected, latest_snapshot
 from clwl_spark.tools.what_if.grid_chart import report_grid
 
 _MAX_CAUSES: Final = 20
 """The causes that have their own map in the file, and are listed without JavaScript."""
+_EXPLAINED_DISAGREEMENTS: Final = 10
+"""The number of queue managers whose first disagreement is explained; `clwl conform` does more."""
 _HEADINGS: Final[dict[str, str]] = {
     Status.BROKEN: "Broken now:",
     Status.UNPROVEN: "Not proven repaired:",
@@ -47,18 +49,31 @@ _HEADINGS: Final[dict[str, str]] = {
 }
 
 
+class NothingRoutedError(InputError):
+    """The lake has no outcomes to report on."""
+
+    def __init__(self, lake: Lake) -> None:
+        command = shlex.join(["clwl", "route", lake.option, lake.root, "--hops", str(DAILY_HOPS)])
+        text = f"nothing was routed yet in lake {lake.root}. Run `{command}` first"
+        if lake.span:
+            text = (
+                f"lake {lake.root} has no routed messages {lake.span.text}. Specify another "
+                f"period, or run `{command}` first"
+            )
+        super().__init__(text)
+
+
 @dataclass(frozen=True, slots=True)
 class ReportResult:
-    """The report's file and its content."""
+    """The report's file and its content. `conformity` is None if the lake has no MQ records."""
 
     file: Location
-    data: ReportData
     traffic: WholePaths
-    surprises: list[Finding]
+    conformity: Conformity | None
     seconds: float
 
     def to_json(self) -> Row:
-        conformity = self.data.conformity
+        conformity = self.conformity
         counts = ("seen", "compared", "agree")
         return {
             **self.traffic.dispositions.to_json(),
@@ -66,8 +81,7 @@ class ReportResult:
             **self.traffic.assessment.to_json(),
             "causes": json_list(self.traffic.causes),
             "report": str(self.file),
-            "outcomes": self.data.head.outcomes,
-            "surprises": [*map(surprise_json, self.surprises)],
+            "outcomes": self.traffic.history.routed.outcomes,
             "conformity": None
             if conformity is None
             else {name: getattr(conformity, name) for name in counts},
@@ -78,15 +92,14 @@ class ReportResult:
 def write_report(
     context: Context,
     folder: Location,
-    moves: Sequence[ChoiceChange] | None = None,
+    _moves: Sequence[ChoiceChange] | None = None,
     job_verdict: Assessment | None = None,
     *,
     sweeps: bool = False,
 ) -> ReportResult:
     """Write report.html into a folder, which is created if necessary.
 
-    `moves` are the changes of choice, if the caller has listed them already. With `sweeps`, the
-    report has the load under each failure even if no declared limit asks for that.
+    With `sweeps`, the report has the load under each failure, even if no limit asks for that.
 
     Raises:
         MissingLakeError: the lake has neither outcomes nor messages.
@@ -94,33 +107,37 @@ def write_report(
     """
     started = time.monotonic()
     warning = _skipped_snapshots_warning(context)
-    # Read the routed messages, and check their causes against the latest snapshot.
-    data = read_report(context.lake, route_options(context.settings), moves)
-    head = data.head
-    findings = route_findings(data)
-    history = read_history(context, data.endings, data.paths, owns_paths=True)
-    first_hops = Traffic(head.outcomes, head.failed, data.puts, data.failures)
-    traffic = replace(WholePaths.of(first_hops, history), job_verdict=job_verdict)
-    charts = read_charts(context.lake, main_queues(data.endings.flows), data.all_shares)
+    lake = context.lake
+    if not lake.exists(OUTCOMES.name) and not lake.exists(MESSAGES.name):
+        raise MissingLakeError(OUTCOMES.name, f"lake {lake.root}")
+    routed = routed_endings(context)
+    if not routed.outcomes:
+        raise NothingRoutedError(lake)
+    latest = latest_snapshot(lake)
+    paths = paths_by_snapshot(lake, context.rule_set())(latest) if latest else None
+    history = read_history(context, routed, paths, owns_paths=True)
+    traffic = WholePaths(history, count_rejected(lake), job_verdict)
+    conformity = _compare_with_observed(context)
+    charts = read_charts(lake, main_queues(routed.flows))
     # The page runs the explorer's scripts. These are the answers to their requests, by path.
     documents: dict[str, Row] = {
         "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
-        "report": route_document(data, findings, warning),
+        "report": _details(lake, warning),
         "traffic": traffic.to_json(),
         "traffic/hosts": charts.to_json(),
         **_maps(context, history),
     }
     if history.present:
-        documents["traffic/grid"] = report_grid(context, data.paths, is_asked_for=sweeps).to_json()
+        documents["traffic/grid"] = report_grid(context, paths, is_asked_for=sweeps).to_json()
     # These paragraphs are shown where scripts do not run.
-    lead = [traffic.now.sentence, traffic.now.assumption, warning, data.endings.period.text]
+    lead = [traffic.now.sentence, traffic.now.assumption, warning, routed.period.text]
     lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
-    lead += [totals_text(data), *cause_lines(history, _MAX_CAUSES)]
-    title = f"Routing report: {Path(head.lake).name}"
+    lead += [totals_text(traffic), *cause_lines(history, _MAX_CAUSES)]
+    title = f"Routing report: {Path(lake.root).name}"
     file = folder / "report.html"
-    html = report_page(title, documents, [*filter(None, lead)], conformity_section(data))
+    html = report_page(title, documents, [*filter(None, lead)], conformity_section(conformity))
     write_page(file, html, "report")
-    return ReportResult(file, data, traffic, findings, round(time.monotonic() - started, 3))
+    return ReportResult(file, traffic, conformity, round(time.monotonic() - started, 3))
 
 
 def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
@@ -137,6 +154,25 @@ def _skipped_snapshots_warning(context: Context) -> str:
         snapshot_catalog(context.lake, or_empty=True).note_skipped()  # This adds them to `skipped`.
         snapshots = skipped()
         return skipped_text(context, snapshots) if snapshots else ""
+
+
+def _compare_with_observed(context: Context) -> Conformity | None:
+    lake = context.lake
+    if not lake.exists(OBSERVED_ROUTES.name) or lake.read(OBSERVED_ROUTES.name).isEmpty():
+        return None
+    return conform(lake, ALL_RECORDS, _EXPLAINED_DISAGREEMENTS, context.rule_set())
+
+
+def _details(lake: Lake, warning: str) -> Row:
+    """Return what only the report shows. `warning` is a sentence on skipped snapshots, or blank."""
+    return {
+        "lake": lake.root,
+        "algorithm": lake_semantics(lake).algorithm,
+        "warning": warning,
+        "notes": [f"In the whole lake, {note}" for note in own_opens_notes(count_own_opens(lake))],
+        "shares": busiest_shares(lake),
+        "publications": busiest_publications(lake),
+    }
 
 
 def _maps(context: Context, history: History) -> dict[str, Row]:
@@ -173,18 +209,14 @@ def _cause_text(cause: ListedCause) -> str:
     return f"{cause.finding.name}{size}: {cause.finding.summary} {advice}".rstrip()
 
 
-def totals_text(data: ReportData) -> str:
-    head = data.head
-    dispositions = data.endings.counts
-    text = f"{counted(head.messages, 'message')} produced {counted(head.outcomes, 'outcome')}."
-    totals = [
+def totals_text(traffic: WholePaths) -> str:
+    dispositions = traffic.dispositions
+    totals = ", ".join(
         f"{format_amount(messages)} {disposition.value.replace('_', ' ')}"
         for disposition, messages in dispositions.totals.items()
-    ]
-    if totals:
-        # Dispositions are expected if a subscription forwards copies to a choice of hosts.
-        kind = "Expected final" if dispositions.is_expected else "Final"
-        text += f" {kind} dispositions: {', '.join(totals)}."
-    if head.rejected:
-        text += f" Routing rejected {counted(head.rejected, 'message')}."
+    )
+    # Dispositions are expected if a subscription forwards copies to a choice of hosts.
+    text = f"{'Expected final' if dispositions.is_expected else 'Final'} dispositions: {totals}."
+    if rejected := sum(traffic.rejected.values()):
+        text += f" Routing rejected {counted(rejected, 'message')}."
     return text

@@ -11,7 +11,7 @@ from clwl_spark.tools.incident.incident import (
     recovery_steps,
 )
 from clwl_spark.tools.incident.model import BoundMessages, IncidentPut, IncidentWay, WaitingMessages
-from clwl_spark.tools.report.aggregate import NothingRoutedError
+from clwl_spark.tools.report.write import NothingRoutedError
 
 WAY = ("QM2", "TO.QM2")
 UNTIL = 86_400_000_000 + 500_000

@@ -34,17 +34,14 @@ export function trafficSummary(traffic) {
 }
 
 export function trafficDetails(traffic) {
-  const evidence = traffic.history.evidence;
-  const hasRecords = Boolean(evidence?.corrected || evidence?.confirmed);
   return [
     mainCharts(),
     loadGrid(),
-    hasRecords && h("p", {}, h("strong", {}, "The failures and findings below are the prediction, without the corrections from MQ's records.")),
     h("div.cards", {},
       (traffic.failures.length > 0 || rejections(traffic).length > 0) && h("div", {},
         table("Failures", [...putColumns((x) => ({ snapshot: x.snapshot_id })), column("Reason", (x) => reasonText(x.reason)), numberColumn("Messages", "messages")], traffic.failures,
           { most: 5, note: "Puts that the sending queue manager refused." }),
-        table("Rejected messages", [column("Error", "error"), numberColumn("Messages", "messages")], rejections(traffic))),
+        table("Rejected messages", [column("Error", "error"), column("Why", (x) => traffic.why_rejected[x.error]), numberColumn("Messages", "messages")], rejections(traffic))),
       table("Busiest puts", [...putColumns(), numberColumn("Messages", "messages")], traffic.history.puts, { most: 6 })),
   ];
 }
