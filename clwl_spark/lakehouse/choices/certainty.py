@@ -8,12 +8,12 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from clwl_spark.lakehouse.choices.cohorts import Cohort
-from clwl_spark.lakehouse.choices.uses import RouteKey
+from clwl_spark.lakehouse.choices.uses import Turn
 from clwl_spark.mq.vocabulary import LARGEST_STEP
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import group_by
 
-Weights = tuple[tuple[RouteKey, int], ...]
+Weights = tuple[tuple[Turn, int], ...]
 """The routes of a choice, each with its CLWLWGHT."""
 
 
@@ -22,11 +22,11 @@ class Outlook(NamedTuple):
 
     cohort: Cohort
     weights: Weights
-    failing: frozenset[RouteKey]
+    failing: frozenset[Turn]
 
 
 def least_choices(
-    choices: int, weights: Weights, wanted: Collection[RouteKey], drawn: Collection[RouteKey]
+    choices: int, weights: Weights, wanted: Collection[Turn], drawn: Collection[Turn]
 ) -> int:
     """Return how many of some choices take a `wanted` route, from any start of the rotation.
 
@@ -52,7 +52,7 @@ def doomed_targets(outlooks: Sequence[Outlook]) -> set[Put]:
     doomed: set[Put] = set()
     for rotation in _by_rotation(outlook for outlook in outlooks if outlook.failing):
         # A handle fails on a route if any of its messages does, under whichever snapshot.
-        failing: dict[object, frozenset[RouteKey]] = defaultdict(frozenset)
+        failing: dict[object, frozenset[Turn]] = defaultdict(frozenset)
         for outlook in rotation:
             failing[outlook.cohort.choosers] |= outlook.failing
         for routes in set(failing.values()):
@@ -69,7 +69,7 @@ def _by_rotation(outlooks: Iterable[Outlook]) -> Iterable[list[Outlook]]:
 
 def _least_messages(
     rotation: Sequence[Outlook],
-    wanted: Collection[RouteKey],
+    wanted: Collection[Turn],
     by_target: Mapping[Put, Sequence[Outlook]],
 ) -> int:
     """Return how many messages of some cohorts with the same routes take a `wanted` one."""
@@ -81,7 +81,7 @@ def _least_messages(
         return arriving
 
     choices = {(cohort.place, cohort.choosers): cohort.choices for cohort in cohorts}
-    drawn = {cohort.route for cohort in cohorts if cohort.route}
+    drawn = {cohort.route.turn for cohort in cohorts if cohort.route}
     if any(cohort.route is None for cohort in cohorts):  # A put that fails does not show its route.
         drawn.update(wanted)
     return least_choices(min(sum(choices.values()), arriving), weights, wanted, drawn)

@@ -13,6 +13,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.choices.history import HANDLE_AGE
+from clwl_spark.lakehouse.choices.past import Past, read_milestones
 from clwl_spark.lakehouse.choices.uses import (
     PutKind,
     RouteKey,
@@ -38,6 +39,8 @@ from clwl_spark.time_options import TimeSpan
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 _TIME_DIGITS: Final = 20
 _HASHES: Final = 2**31
+_WEEKS: Final = (1, 8, 64, 10_000)
+"""How far back opens are looked for, step by step, so that the work depends on a handle's age."""
 
 
 class Chooser(StrEnum):
@@ -63,6 +66,8 @@ class Cohort(NamedTuple):
         choices: how many were made; 0 if that is not known.
         shown: the hosts to which MQ has recorded that all of them went; empty = not recorded.
         is_partly_shown: MQ has recorded that of at least one.
+        past_snapshots: further snapshots under which they can have chosen, if it is not known.
+        recorded_at: when MQ last recorded the route of their handle, before the period.
     """
 
     target: Put
@@ -81,6 +86,8 @@ class Cohort(NamedTuple):
     messages: int
     shown: frozenset[str] = frozenset()
     is_partly_shown: bool = False
+    past_snapshots: frozenset[str] = frozenset()
+    recorded_at: int | None = None
 
     @property
     def is_bound(self) -> bool:
@@ -88,7 +95,7 @@ class Cohort(NamedTuple):
 
     def recorded(self) -> "Cohort":
         """Return the cohort with its drawn route as the one that MQ has recorded."""
-        hosts = frozenset(self.route[:1] if self.route else ())
+        hosts = frozenset([self.route.host] if self.route else ())
         return self._replace(shown=hosts, is_partly_shown=True)
 
 
@@ -106,6 +113,7 @@ class Draw:
     uses: Sequence[Use]
     kinds: Mapping[Put, Sequence[PutKind]]
     null_open_id: NullOpenId | None
+    past: Past
 
     def only(self, targets: Collection[Put]) -> "Draw":
         return replace(self, uses=[use for use in self.uses if use.target in targets])
@@ -119,11 +127,46 @@ class Draw:
         rough = self.rough_cohorts()
         with_handles = {cohort.target for cohort in rough if cohort.hop == 1 and cohort.is_bound}
         later = [cohort for cohort in rough if cohort.hop > 1]
-        return [
-            *(cohort for cohort in rough if cohort.hop == 1 and cohort.target not in with_handles),
-            *self.only(with_handles)._application_cohorts(),  # noqa: SLF001
-            *self._channel_cohorts(later),
-        ]
+        return self._with_past(
+            [
+                *(each for each in rough if each.hop == 1 and each.target not in with_handles),
+                *self.only(with_handles)._application_cohorts(),  # noqa: SLF001
+                *self._channel_cohorts(later),
+            ]
+        )
+
+    def _with_past(self, cohorts: Sequence[Cohort]) -> list[Cohort]:
+        """Give the handles of unknown age the snapshots of their earlier puts, back to a record."""
+        # The counts do not tell the record of a put without an open_id from that of another.
+        without_ids = {
+            cohort.target
+            for cohort in cohorts
+            if cohort.chooser in (Chooser.SHARED, Chooser.UNSTATED)
+            and all(kind.lacks_open_id for kind in self.kinds[cohort.target])
+        }
+        records = self._last_records(without_ids) if without_ids else {}
+
+        def with_past(cohort: Cohort) -> Cohort:
+            recorded_at = records.get(cohort.target) if cohort.hop == 1 else None
+            snapshots = frozenset(
+                each.snapshot_id
+                for each in self.past.get(cohort.place, ())
+                if recorded_at is None or each.until > recorded_at
+            )
+            return cohort._replace(past_snapshots=snapshots, recorded_at=recorded_at)
+
+        return [cohort if cohort.opened_under else with_past(cohort) for cohort in cohorts]
+
+    def _last_records(self, targets: Collection[Put]) -> dict[Put, int | None]:
+        """Return when MQ last recorded a route of some puts, if it was after one was lost."""
+        start = min(use.first_put for use in self.uses)
+        losses = (each.until for target in targets for each in self.past.get(target, ()))
+        since = min([start - HANDLE_AGE, *losses])
+        found = read_milestones(self.lake, targets, since, start)
+        names = {
+            target: (target.qmgr, target.object_name, target.object_qmgr) for target in targets
+        }
+        return {target: found[own].last_record for target, own in names.items() if own in found}
 
     def _cohort_of(self, use: Use) -> Cohort:
         kinds = self.kinds[use.target]
@@ -157,12 +200,15 @@ class Draw:
             return Chooser.SHARED if self.null_open_id else Chooser.UNSTATED
         return Chooser.MESSAGE
 
-    def _earlier_periods(self) -> Iterator[Lake]:
-        """Yield the lake for the last week, which has nearly all opens, and then for all time."""
-        since = from_epoch_micros(min(use.first_put for use in self.uses) - HANDLE_AGE)
-        until = from_epoch_micros(max(use.last_put for use in self.uses) + 1)
-        yield self.lake.during(TimeSpan(since, until))
-        yield self.lake.during(TimeSpan(None, until))
+    def _earlier_periods(self) -> Iterator[tuple[int, int]]:
+        """Yield the last week, which has nearly all opens, and then ever longer periods."""
+        start = min(use.first_put for use in self.uses)
+        until = max(use.last_put for use in self.uses) + 1
+        for weeks in _WEEKS:
+            yield max(start - weeks * HANDLE_AGE, 0), until
+
+    def _during(self, since: int, until: int) -> Lake:
+        return self.lake.during(TimeSpan(from_epoch_micros(since), from_epoch_micros(until)))
 
     # The handles of channels.
 
@@ -170,8 +216,8 @@ class Draw:
         """Date the handles of gateways' channels. A channel has one at a time for each queue."""
         free = [cohort for cohort in cohorts if not cohort.is_bound]
         bound = [cohort for cohort in cohorts if cohort.is_bound]
-        for lake in self._earlier_periods() if bound else ():
-            uses, _ = read_uses(read_counts(lake))
+        for period in self._earlier_periods() if bound else ():
+            uses, _ = read_uses(read_counts(self._during(*period)))
             # A record shows the route of the handle, as its open does.
             opens = group_by(
                 (use for use in uses if use.happens and (use.is_recorded or not use.is_bound)),
@@ -201,17 +247,21 @@ class Draw:
         by_handle = _sum_by_handle(puts, self._handle(first_hops))
 
         rows = _sum_by_cohort(by_handle, None).collect()
-        for lake in self._earlier_periods():
+        for period in self._earlier_periods():
             dated = (Chooser.HANDLE, Chooser.GROUP)
             if all(row.opened_under or row.chooser not in dated for row in rows):
                 break
-            earlier = _routed_puts(Counts.of_detail(lake), targets)
-            rows = _sum_by_cohort(by_handle, _opens(earlier)).collect()
+            # Only the times with opens are read, which for a handle that stays open is an instant.
+            if milestones := read_milestones(self.lake, targets, *period).values():
+                since = min(each.first for each in milestones)
+                until = max(each.last for each in milestones) + 1
+                earlier = _routed_puts(Counts.of_detail(self._during(since, until)), targets)
+                rows = _sum_by_cohort(by_handle, _opens(earlier)).collect()
 
         cohorts = []
         for row in rows:
             chooser = Chooser(row.chooser)
-            route = row.dest_qmgr and (row.dest_qmgr, row.channel)
+            route = RouteKey(row.dest_qmgr, row.channel, row.dest_object) if row.dest_qmgr else None
             choices = {Chooser.MESSAGE: row.messages, Chooser.UNSTATED: 0}
             opened_under = {Chooser.MESSAGE: row.snapshot_id}
             opened_under |= dict.fromkeys((Chooser.HANDLE, Chooser.GROUP), row.opened_under)
@@ -340,7 +390,7 @@ def _sum_by_cohort(by_handle: DataFrame, earlier: DataFrame | None) -> DataFrame
         recorded |= F.isnull("open") & F.coalesce("was_recorded", F.lit(False))
         opened = F.coalesce("open", "earlier_open")
     groups = by_handle.groupBy(
-        *(c.PLAN_ID, c.SNAPSHOT_ID, c.DEST_QMGR, c.CHANNEL, "lifetime"),
+        *(c.PLAN_ID, c.SNAPSHOT_ID, c.DEST_QMGR, c.CHANNEL, c.DEST_OBJECT, "lifetime"),
         F.substring_index("handle", " ", 1).alias("chooser"),
         F.substr(opened, F.lit(_TIME_DIGITS + 1)).alias("opened_under"),
         recorded.alias("is_recorded"),

@@ -50,11 +50,11 @@ class DoubtfulPuts(NamedTuple):
     @property
     def detail(self) -> str:
         """The fact that is not known and what depends on it, without a full stop."""
-        cohort, (host, _), ending, *_ = self.example
+        cohort, route, ending, *_ = self.example
         puts = f"{self.target.target} from {self.target.qmgr}"
         unknown = _UNKNOWN_FACTS[cohort.chooser].format(puts=puts, qmgr=cohort.place.qmgr)
         fate = ": ".join(filter(None, (ending.phrase, ending.detail)))
-        return f"{unknown} {host}, messages (up to {self.messages:,}) would be {fate}"
+        return f"{unknown} {route.host}, messages (up to {self.messages:,}) would be {fate}"
 
 
 def guessed_failures(risks: Sequence[Risk], failures: Sequence[EndingCount]) -> list[EndingCount]:

@@ -7,7 +7,7 @@ from math import isfinite
 from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, as_routes
-from clwl_spark.lakehouse.choices.uses import RouteKey
+from clwl_spark.lakehouse.choices.uses import RouteKey, route_key
 from clwl_spark.mq.algorithm.resolution import binds_channel
 from clwl_spark.mq.algorithm.transmit import current_xmitq
 from clwl_spark.mq.vocabulary import Disposition, FailedStep, Reason
@@ -40,16 +40,18 @@ class Trip(NamedTuple):
 
     put: Put
     route: RouteKey
-    dest_object: str
     cluster: str
     in_group: bool
     is_bound: bool
     reopens: bool
 
     def over(self, key: RouteKey, route: Row) -> "Trip":
-        return self._replace(
-            route=key, dest_object=route[c.DEST_OBJECT], cluster=route[c.CHANNEL_CLUSTER]
-        )
+        return self._replace(route=key, cluster=route[c.CHANNEL_CLUSTER])
+
+    def candidate_in(self, plan: PutPlan) -> Row | None:
+        """Return a plan's candidate on the same channel. It can be for another queue."""
+        candidates = (row for row in plan.candidates if route_key(row).turn == self.route.turn)
+        return next(candidates, None)
 
 
 class Backlog(NamedTuple):
@@ -135,7 +137,7 @@ class Fates:
         next_trips = {trip: [trip] for trip in trips}
         for trip in trips:
             routes = {} if trip.is_bound else as_routes(surviving(plans[trip.put].candidates))
-            if routes and trip.route not in routes:
+            if routes and all(key.turn != trip.route.turn for key in routes):
                 next_trips[trip] = [trip.over(key, route) for key, route in routes.items()]
         fates = self._under(name, set().union(*next_trips.values()), is_queued=True)
         return {
@@ -181,15 +183,15 @@ class Fates:
 
 
 def _leg(snapshot_id: str, number: int, trip: Trip, plan: PutPlan) -> Leg:
-    dest_qmgr, channel = trip.route
-    candidate = as_routes(plan.candidates).get(trip.route, {})
+    dest_qmgr, channel, dest_object = trip.route
+    candidate = trip.candidate_in(plan) or {}
     return Leg(
         snapshot_id=snapshot_id,
         plan_id=number,
         at_qmgr=trip.put.qmgr,
         reason=candidate.get(c.PUT_REASON) or 0,
         dest_qmgr=dest_qmgr,
-        dest_object=trip.dest_object,
+        dest_object=dest_object,
         channel=channel or None,
         cluster=trip.cluster,
         xmitq=current_xmitq(channel, dest_qmgr, plan.xmitqs) if channel else None,
@@ -207,14 +209,17 @@ def _fate(paths: Paths, trip: Trip, plan: PutPlan, result: LegResult) -> tuple[F
     """Return a trip's fate, and the queue managers whose channel status it depends on."""
     network = paths.network
     later_hops = paths.flow(result.to).hops if result.to else []
-    qmgrs = {trip.put.qmgr, trip.route[0], *(hop.place.qmgr for hop in later_hops)}
-    candidate = as_routes(plan.candidates).get(trip.route)
-    if trip.reopens and candidate is None:
+    qmgrs = {trip.put.qmgr, trip.route.host, *(hop.place.qmgr for hop in later_hops)}
+    if trip.reopens and trip.candidate_in(plan) is None:
         return Fate(), qmgrs
 
     endings: Sequence[LegEnding] = result.endings
-    if candidate and candidate[c.IS_LOCAL] and candidate[c.PUT_ENABLED] is False:
-        endings = [LegEnding(_refused_locally(paths, trip))]
+    if not trip.route.channel:
+        # The plan does not list the earlier target of an alias.
+        instance = as_routes(plan.candidates).get(trip.route)
+        instance = instance or network.queue(trip.put.qmgr, trip.route.dest_object)
+        if instance.get(c.PUT_ENABLED) is False:
+            endings = [LegEnding(_refused_locally(paths, trip))]
     problems = tuple(
         # A diagnosis can be a function of the network, which cannot leave a private session.
         replace(ending, diagnosis=ending.detail_and_fix(), root=None, plan=None)
@@ -245,8 +250,9 @@ def _fate(paths: Paths, trip: Trip, plan: PutPlan, result: LegResult) -> tuple[F
 def _refused_locally(paths: Paths, trip: Trip) -> Ending:
     """Return the ending of a put that is bound to its own queue manager's disabled queue (P46)."""
     qmgr = trip.put.qmgr
-    queue = paths.network.queue(qmgr, trip.dest_object)
-    text = f"{trip.dest_object} on {qmgr} has PUT(DISABLED)"
+    name = trip.route.dest_object
+    queue = paths.network.queue(qmgr, name)
+    text = f"{name} on {qmgr} has PUT(DISABLED)"
     fix = f"{alter_queue(queue, PUT=True)} on {qmgr}" if queue else ""
     cause = FailedStep.LOCAL_QUEUE.value
-    return refused_ending(qmgr, Reason.PUT_INHIBITED, cause, trip.dest_object, (text, fix))
+    return refused_ending(qmgr, Reason.PUT_INHIBITED, cause, name, (text, fix))

@@ -6,7 +6,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.choices.uses import RouteKey, route_key
+from clwl_spark.lakehouse.choices.uses import RouteKey, Turn, route_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.read_ahead import ReadAhead
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, TIER_OF_WAITING
@@ -23,8 +23,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, LAST
 
 HANDLE_AGE: Final = 7 * DAY
-"""How far back a handle's open is assumed to lie, if it is not known. Without a limit, a retired
-host would cause a doubt for ever."""
+"""How long before a put its handle is taken to have been opened, if the lake has no earlier put."""
 
 Routes = Mapping[RouteKey, Row]
 """Rows of `route_candidates`, one for each route."""
@@ -37,7 +36,7 @@ class Open(NamedTuple):
     routes: Routes
 
     def to(self, hosts: Collection[str]) -> "Open":
-        routes = {key: row for key, row in self.routes.items() if key[0] in hosts}
+        routes = {key: row for key, row in self.routes.items() if key.host in hosts}
         return self._replace(routes=routes)
 
 
@@ -47,10 +46,10 @@ def merged(opens: Iterable[Open]) -> Routes:
 
 def as_routes(candidates: Sequence[Row]) -> Routes:
     """Index candidates by route. Of several over one channel, only the first is ever chosen."""
-    routes: dict[RouteKey, Row] = {}
+    by_turn: dict[Turn, Row] = {}
     for candidate in candidates:
-        routes.setdefault(route_key(candidate), candidate)
-    return routes
+        by_turn.setdefault(route_key(candidate).turn, candidate)
+    return {route_key(candidate): candidate for candidate in by_turn.values()}
 
 
 def _is_down(candidate: Row) -> bool:

@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.choices.history import (
     as_routes,
     merged,
 )
+from clwl_spark.lakehouse.choices.past import read_past
 from clwl_spark.lakehouse.choices.uses import (
     PutKind,
     RouteKey,
@@ -28,6 +29,7 @@ from clwl_spark.lakehouse.choices.uses import (
     read_candidates,
     read_put_kinds,
     read_uses,
+    resolved_names,
 )
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
 from clwl_spark.lakehouse.counts.reading import Counts
@@ -97,25 +99,36 @@ def find_risks(
     if not uses:
         return []
     candidates = read_candidates(counts.lake, uses)
-    shrunk = _targets_that_lose_hosts(lake, history, uses, null_open_id)
-    shrunk |= {use.target for use in uses if use.is_on_lost_route(candidates)}
-    targets = shrunk | {use.target for use in uses if use.plan[c.PLAN_ID] in candidates}
+    may_be_kept = [
+        use for use in uses if use.is_bound or (use.hop == 1 and null_open_id != NullOpenId.OWN)
+    ]
+    places = {use.place for use in may_be_kept}
+    past = read_past(lake, history, places, max(use.last_put for use in uses))
+    shrunk = _targets_that_lose_hosts(lake, history, may_be_kept)
+    for use in may_be_kept:
+        listed = as_routes(_usable(candidates.get(use.plan[c.PLAN_ID], ())))
+        had = {each.route for each in past.get(use.place, ())}
+        if use.is_on_lost_route(candidates) or not had <= listed.keys():
+            shrunk.add(use.target)
+    choosing = {plan_id for plan_id, own in candidates.items() if len(own) > 1}
+    targets = shrunk | {use.target for use in uses if use.plan[c.PLAN_ID] in choosing}
     if not targets:
         return []
 
     uses = [use for use in uses if use.happens and use.target in targets]
     kinds = _without_harmless_lengths(read_put_kinds(counts.lake, targets), lake, history, uses)
-    draw = Draw(counts, lake, uses, kinds, null_open_id)
+    draw = Draw(counts, lake, uses, kinds, null_open_id, past)
     drawn = _drawn_routes(uses)
     rough = draw.rough_cohorts()
     suspects = targets & failed.keys()
     suspects |= shrunk & {cohort.target for cohort in rough if cohort.is_bound}
-    unproven = [
-        cohort
+    unproven = {
+        cohort: routes
         for cohort, use in zip(rough, uses, strict=True)
         if cohort.target not in suspects
-        and _untried_routes(cohort, candidates.get(use.plan[c.PLAN_ID], ()), drawn)
-    ]
+        and use.plan[c.PLAN_ID] in choosing
+        and (routes := _untried_routes(cohort, candidates[use.plan[c.PLAN_ID]], drawn))
+    }
     if unproven:
         suspects |= plan_privately(partial(_screen, unproven, drawn, rule_set), lake, rule_set)
     if not suspects:
@@ -124,18 +137,9 @@ def find_risks(
     return plan_privately(partial(_examine, cohorts, drawn, failed, rule_set), lake, rule_set)
 
 
-def _targets_that_lose_hosts(
-    lake: Lake, history: History, uses: Sequence[Use], null_open_id: NullOpenId | None
-) -> set[Put]:
-    """Return the puts whose handle may be bound to an instance that no plan lists any longer."""
-    names = {
-        use.target: {
-            use.target.object_name,
-            use.plan[c.RESOLVED_QMGR] or use.plan[c.RESOLVED_OBJECT] or "",
-        }
-        for use in uses
-        if use.hop == 1 and (use.is_bound or null_open_id != NullOpenId.OWN)
-    }
+def _targets_that_lose_hosts(lake: Lake, history: History, uses: Sequence[Use]) -> set[Put]:
+    """Return the puts that lost an instance in the last week, even if none was made under it."""
+    names = {use.target: resolved_names(use.plan) for use in uses if use.hop == 1}
     if not names:
         return set()
     since = min(use.first_put for use in uses) - HANDLE_AGE
@@ -158,10 +162,13 @@ def _without_harmless_lengths(
     }
 
 
+def _usable(candidates: Sequence[Row]) -> list[Row]:
+    return [row for row in candidates if row[c.ELIMINATED_BY] not in _SHARED_CLUSTER_RULES]
+
+
 def _untried_routes(cohort: Cohort, candidates: Sequence[Row], drawn: _Drawn) -> Routes:
     """Return the routes that a cohort may have had, and on which the draw proves nothing."""
-    usable = [row for row in candidates if row[c.ELIMINATED_BY] not in _SHARED_CLUSTER_RULES]
-    routes = as_routes(usable if cohort.is_bound else surviving(candidates))
+    routes = as_routes(_usable(candidates) if cohort.is_bound else surviving(candidates))
     # The longest message need not have been among those on a route of the draw.
     tried = () if cohort.put.length and len(routes) > 1 else drawn.get(_choice_of(cohort), {})
     return {key: row for key, row in routes.items() if key not in tried}
@@ -185,19 +192,21 @@ class _Examined(NamedTuple):
 
 
 def _screen(
-    cohorts: Sequence[Cohort], drawn: _Drawn, rule_set: RuleSet, source: TableSource
+    untried: Mapping[Cohort, Routes], drawn: _Drawn, rule_set: RuleSet, source: TableSource
 ) -> set[Put]:
     """Return the puts that may be at risk, among some whose messages all arrive in the draw."""
 
     def untried_routes(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
-        by_cohort = {}
-        for name, own in group_by(cohorts, lambda cohort: cohort.snapshot_id).items():
+        by_cohort = dict(untried)
+        # Only the gateways that the draw avoids have no stored plan.
+        unplanned = (cohort for cohort in cohorts if cohort not in untried)
+        for name, own in group_by(unplanned, lambda cohort: cohort.snapshot_id).items():
             plans = history.plans(name, {cohort.place for cohort in own})
             for cohort in own:
                 by_cohort[cohort] = _untried_routes(cohort, plans[cohort.place].candidates, drawn)
         return [by_cohort[cohort] for cohort in cohorts]
 
-    in_order = sorted(cohorts, key=lambda cohort: cohort.first_put)
+    in_order = sorted(untried, key=lambda cohort: cohort.first_put)
     return {
         examined.cohort.target
         for examined in _follow(History(source, rule_set), in_order, drawn, untried_routes)
@@ -259,7 +268,7 @@ def _follow(
 
 def _trips(cohort: Cohort, routes: Routes) -> list[Trip]:
     reopens = cohort.chooser == Chooser.CHANNEL
-    trip = Trip(cohort.put, ("", ""), "", "", cohort.in_group, cohort.is_bound, reopens)
+    trip = Trip(cohort.put, RouteKey("", "", ""), "", cohort.in_group, cohort.is_bound, reopens)
     return [trip.over(key, route) for key, route in routes.items()]
 
 
@@ -274,6 +283,9 @@ def on_gateway(cohort: Cohort, put: Put) -> Cohort:
         opened_under=None,
         choices=0,
         shown=frozenset(),
+        # The channel can have opened the queue for the first message of the earlier handle.
+        past_snapshots=cohort.past_snapshots.union(filter(None, [cohort.opened_under])),
+        recorded_at=None,
     )
 
 
@@ -284,30 +296,44 @@ def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
 
 def possible_opens(history: History, cohorts: Sequence[Cohort]) -> list[list[Open]]:
     """Return the snapshots under which each cohort can have chosen, with its routes in each."""
-    snapshots = [
-        [cohort.opened_under]
-        if cohort.opened_under in history.periods
-        else history.during(cohort.first_put - HANDLE_AGE, cohort.first_put)
-        for cohort in cohorts
-    ]
-    pairs = list(zip(cohorts, snapshots, strict=True))
+    pairs = [(cohort, _snapshots_at_open(history, cohort)) for cohort in cohorts]
     at_opens = history.open_routes({(name, each.place) for each, names in pairs for name in names})
 
     # A handle of unknown age can also be bound to a host whose channel was down all that time.
-    undated = [pair for pair in pairs if pair[0].opened_under not in history.periods]
+    undated = {
+        cohort
+        for cohort in cohorts
+        if cohort.opened_under not in history.periods and cohort.recorded_at is None
+    }
     before_outages: Mapping[Put, Routes] = {}
     if undated:
-        _, (earliest, *_) = min(undated, key=lambda pair: pair[0].first_put)
-        places = {cohort.place for cohort, _ in undated}
+        first_put = min(cohort.first_put for cohort in undated)
+        earliest, *_ = history.during(first_put - HANDLE_AGE, first_put)
+        places = {cohort.place for cohort in undated}
         before_outages = history.routes_without_outages(earliest, places)
 
     all_opens = []
     for cohort, names in pairs:
         opens = [Open(name, at_opens[name, cohort.place]) for name in names]
-        if cohort.opened_under not in history.periods and cohort.place in before_outages:
+        if cohort in undated and cohort.place in before_outages:
             opens.insert(0, Open(None, before_outages[cohort.place]))
         all_opens.append([each.to(cohort.shown) if cohort.shown else each for each in opens])
     return all_opens
+
+
+def _snapshots_at_open(history: History, cohort: Cohort) -> list[str]:
+    """Return the snapshots under which a cohort can have chosen, in order."""
+    if cohort.opened_under in history.periods:
+        return [cohort.opened_under]
+    since = max(cohort.first_put - HANDLE_AGE, cohort.recorded_at or 0)
+    periods = history.periods
+    past = [
+        name for name in cohort.past_snapshots if name in periods and periods[name].stop <= since
+    ]
+    past.sort(key=lambda name: periods[name].start)
+    return list(
+        dict.fromkeys(map(history.original, [*past, *history.during(since, cohort.first_put)]))
+    )
 
 
 def _with_overflows(followed: Sequence[_Examined]) -> list[_Examined]:
@@ -337,9 +363,13 @@ def _outlook(examined: _Examined, failed: Mapping[Put, float]) -> Outlook:
             together = max(together, cohort.messages // cohort.choices)
         return fate.always_fails or (not fate.handles and together * fate.harmed >= _SURE_MESSAGES)
 
-    failing = frozenset(route for route, fate in examined.fates.items() if fails(route, fate))
-    weights = tuple(sorted((key, row[c.CLWLWGHT]) for key, row in examined.routes.items()))
-    reasons = {ending.reason for route in failing for ending in examined.fates[route].problems}
+    fatal = {route: fate for route, fate in examined.fates.items() if fails(route, fate)}
+    # A handle of unknown age can have had either target of its alias on the same turn.
+    spared = {route.turn for route in examined.fates if route not in fatal}
+    failing = frozenset(route.turn for route in fatal) - spared
+    by_turn = {key.turn: row[c.CLWLWGHT] for key, row in examined.routes.items()}
+    weights = tuple(sorted(by_turn.items()))
+    reasons = {ending.reason for fate in fatal.values() for ending in fate.problems}
     # The fates are those of the longest message. Only the draw shows whether others are as long.
     if reasons <= _TOO_LONG and failed.get(cohort.target, 0) < _SURE_MESSAGES:
         return Outlook(cohort._replace(choices=0), weights, failing)

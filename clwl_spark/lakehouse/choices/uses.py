@@ -20,12 +20,30 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import CAUSE, CLASS_ID, DISPOSITION, FIRST_PLAN_ID, HAPPENS, HOP
 
-RouteKey = tuple[str, str]
-"""A route's queue manager and channel. The channel is blank if the route is local."""
+Turn = tuple[str, str]
+"""A queue manager and a channel, which have one turn in a rotation for all queues."""
+
+
+class RouteKey(NamedTuple):
+    """Identifies a route.
+
+    Attributes:
+        channel: blank if the route is local.
+        dest_object: a handle keeps it, even if its alias gets another target.
+    """
+
+    host: str
+    channel: str
+    dest_object: str
+
+    @property
+    def turn(self) -> Turn:
+        return self.host, self.channel
 
 
 def route_key(route: Row) -> RouteKey:
-    return route[c.DEST_QMGR], "" if route[c.IS_LOCAL] else route[c.CHANNEL] or ""
+    channel = "" if route[c.IS_LOCAL] else route[c.CHANNEL] or ""
+    return RouteKey(route[c.DEST_QMGR], channel, route[c.DEST_OBJECT] or "")
 
 
 class Use(NamedTuple):
@@ -59,7 +77,7 @@ class Use(NamedTuple):
     def is_on_lost_route(self, candidates: Mapping[int, Sequence[Row]]) -> bool:
         """Return whether the messages are bound to a route that their plan does not list."""
         routes = set(map(route_key, candidates.get(self.plan[c.PLAN_ID], ())))
-        return self.is_bound and bool(routes) and self.route not in routes
+        return self.is_bound and self.route is not None and self.route not in routes
 
 
 def is_recorded() -> Column:
@@ -67,9 +85,13 @@ def is_recorded() -> Column:
 
 
 def drawn_route() -> list[Column]:
-    """Return the two parts of a hop's `RouteKey`. The first is null if the put fails."""
+    """Return the fields of a hop's `RouteKey`. The first is null if the put fails."""
     channel = F.when(~F.col(c.IS_LOCAL), F.col(c.CHANNEL))
-    return [F.col(c.DEST_QMGR), F.coalesce(channel, F.lit("")).alias(c.CHANNEL)]
+    return [
+        F.col(c.DEST_QMGR),
+        F.coalesce(channel, F.lit("")).alias(c.CHANNEL),
+        F.coalesce(c.DEST_OBJECT, F.lit("")).alias(c.DEST_OBJECT),
+    ]
 
 
 def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
@@ -95,7 +117,8 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
     ).collect()
 
     plan_ids = sorted({plan_id for row in rows for plan_id in row[:2] if plan_id is not None})
-    names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, c.RESOLVED_OBJECT, c.RESOLVED_QMGR, "choices"]
+    names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, c.RESOLVED_OBJECT, c.RESOLVED_QMGR]
+    names += [c.RESOLUTION_PATH, "choices"]
     stored = counts.lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
     # Each copy of a DIRECT publication can go to only one queue manager.
     plans = {plan[c.PLAN_ID]: plan for plan in stored if (plan["choices"] or 0) <= 1}
@@ -103,22 +126,29 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
         plan_id: Put.of(Request(*(plan[name] for name in REQUEST)))
         for plan_id, plan in plans.items()
     }
-    uses = [
-        Use(puts[first_id], puts[plan_id], plans[plan_id], dest and (dest, channel), *others)
-        for first_id, plan_id, dest, channel, *others in rows
-        if first_id in plans and plan_id in plans
-    ]
+    uses = []
+    for first_id, plan_id, dest, channel, dest_object, *others in rows:
+        if first_id in plans and plan_id in plans:
+            route = RouteKey(dest, channel, dest_object) if dest else None
+            uses.append(Use(puts[first_id], puts[plan_id], plans[plan_id], route, *others))
     harmed = ((puts[row[0]], row[-1]) for row in rows if row.is_harmed and row[0] in puts)
     return uses, sum_by(harmed)
 
 
+def resolved_names(plan: Row) -> set[str]:
+    """Return the names whose definitions decide the routes of a plan."""
+    # Each step has the form NAME or NAME@QMGR.
+    steps = (name for step in plan[c.RESOLUTION_PATH] or () for name in step.split("@"))
+    return {plan[c.OBJECT_NAME], plan[c.RESOLVED_QMGR] or plan[c.RESOLVED_OBJECT] or "", *steps}
+
+
 def read_candidates(lake: Lake, uses: Collection[Use]) -> dict[int, list[Row]]:
-    """Return the stored candidates of each plan that has more than one."""
+    """Return the stored candidates of each plan that has any."""
     plan_ids = sorted({use.plan[c.PLAN_ID] for use in uses})
-    names = [c.PLAN_ID, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.ELIMINATED_BY]
+    names = [c.PLAN_ID, c.DEST_QMGR, c.CHANNEL, c.IS_LOCAL, c.DEST_OBJECT]
+    names += [c.CHANNEL_CLUSTER, c.ELIMINATED_BY]
     rows = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
-    by_plan = group_by(rows, itemgetter(c.PLAN_ID))
-    return {plan_id: own for plan_id, own in by_plan.items() if len(own) > 1}
+    return group_by(rows, itemgetter(c.PLAN_ID))
 
 
 class PutKind(NamedTuple):

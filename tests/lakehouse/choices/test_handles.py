@@ -203,19 +203,64 @@ def test_a_handle_has_the_hosts_of_its_open_on_an_earlier_day(spark, tmp_path):
         assert in_doubt(lake, "UNKNOWN_CHOICE") == {("BEFORE", "ORDERS"): 100}
 
 
-def test_a_handle_keeps_the_earlier_target_of_its_alias(spark, tmp_path):
+@pytest.mark.parametrize("stated", ["", "shared"])
+def test_a_handle_keeps_the_earlier_target_of_its_alias(spark, tmp_path, stated):
+    senders = ["ID", "BARE", "LATER"]
+
     def queues(target, *, is_old_usable):
         rows = [queue(host, name) for host in HOSTS for name in ("OLD", "NEW")]
         rows[2]["put_enabled"] = is_old_usable
-        return [*rows, queue("APP", "ORDERS", qtype="QALIAS", cluster="", target=target)]
+        aliases = [queue(name, "ORDERS", qtype="QALIAS", cluster="") for name in senders]
+        return [*rows, *(alias | {"target": target} for alias in aliases)]
 
     tables = history(
-        estate(START, ["APP"], queues=queues("OLD", is_old_usable=True)),
-        estate(FAILURE, ["APP"], queues=queues("NEW", is_old_usable=False)),
+        estate(START, senders, queues=queues("OLD", is_old_usable=True)),
+        estate(FAILURE, senders, queues=queues("NEW", is_old_usable=False)),
     )
-    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
-        assert not daily(lake, tables, puts(open_id=1)).to_json()["failures"]
-        assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "ORDERS"): 76}
+    records = [puts("ID", open_id=1), puts("BARE"), puts("LATER", start="2026-12-07T12:00Z")]
+    settings = {"null_open_id": stated}
+    with cw.lake(tmp_path / "lake", create=True, spark=spark, settings=settings) as lake:
+        result = daily(lake, tables, pd.concat(records).astype({"open_id": "Int64"}))
+        assert not result.to_json()["failures"]
+        assert in_doubt(lake) | in_doubt(lake, "UNKNOWN_CHOICE") == {
+            ("ID", "ORDERS"): 76,
+            ("BARE", "ORDERS"): 76,
+            ("LATER", "ORDERS"): 100,
+        }
+
+
+@pytest.mark.parametrize("stated", ["", "shared"])
+def test_a_handle_stays_on_a_deleted_instance_until_something_shows_that_it_left(
+    spark, tmp_path, stated
+):
+    # The second of each pair has taken a turn before, so that the draw is lucky in only one.
+    kept = ["ID1", "ID2", "NONE1", "NONE2"]
+    senders = [*kept, "REOPENED", "SHOWN", "NEW", "FREE"]
+    tables = history(
+        estate(START, senders), estate(FAILURE, senders, queues=[queue("H2", "ORDERS")])
+    )
+
+    def day(start, handle, without=()):
+        options = {"ID1": {"open_id": 1}, "ID2": {"open_id": 1}, "FREE": {"bind": "NOT_FIXED"}}
+        options["REOPENED"] = {"open_id": handle}
+        names = [name for name in senders if name not in without]
+        return [puts(name, start=start, count=10, **options.get(name, {})) for name in names]
+
+    early = {"start": "2026-12-07T07:00Z", "count": 1, "bind": "NOT_FIXED"}
+    first_day = [
+        *(puts(name, **early) for name in ("ID2", "NONE2")),
+        *day("2026-12-07T08:00Z", 1, without=["NEW"]),
+        puts("SHOWN", start="2026-12-07T12:00Z", count=1, recorded_route="SHOWN>H2"),
+    ]
+    settings = {"null_open_id": stated}
+    with cw.lake(tmp_path / "lake", create=True, spark=spark, settings=settings) as lake:
+        daily(lake, tables, pd.concat(first_day).astype({"open_id": "Int64"}))
+        later = pd.concat(day("2027-01-04T08:00Z", 2)).astype({"open_id": "Int64"})
+        result = daily(lake, (), later, "2027-01-04").to_json()
+    kinds = ("UNKNOWN_CHOICE", "UNSTATED_HANDLES")
+    doubts = [doubt for doubt in result["doubts"] if doubt["kind"] in kinds]
+    assert sorted(doubt["qmgr"] for doubt in doubts if doubt["since"] > "2027") == kept
+    assert result["verdict"] == "unknown"
 
 
 def test_equal_polls_are_planned_once_and_hide_no_outage(spark, tmp_path):

@@ -176,7 +176,7 @@ class _Pool:
     def add(self, group: Group, meter: Meter) -> None:
         qmgr = self.hop.place.qmgr
         taken = [route.key for route in self.choice.routes if route.key in group.path.routes]
-        if taken:
+        if taken and not _has_earlier_target(group, self.hop):
             self.counts[taken[0]] += group.messages  # type: ignore[assignment]
         elif self.is_bound and any(sender == qmgr for sender, _, _ in group.path.routes):
             self.astray += group.messages * (meter.of_group(group) - self.expected)
@@ -594,9 +594,15 @@ def _astray(cell: Iterable[Group], hop: Hop, meter: Meter, usual: float) -> floa
         (group.messages - group.recorded_on(qmgr)) * (meter.of_group(group) - usual)
         for group in cell
         if group.path.is_bound
-        and current.isdisjoint(group.path.routes)
+        and (current.isdisjoint(group.path.routes) or _has_earlier_target(group, hop))
         and any(sender == qmgr for sender, _, _ in group.path.routes)
     )
+
+
+def _has_earlier_target(group: Group, hop: Hop) -> bool:
+    """Return whether some messages are bound to a queue that their alias no longer names."""
+    names = {branch.route[c.DEST_OBJECT] for branch in hop.branches if branch.route}
+    return group.path.is_bound and names.isdisjoint(group.path.names)
 
 
 def _is_within(deviation: float, rounding: float, variance: float) -> bool:

@@ -15,8 +15,9 @@ from typing import Final, NamedTuple
 from clwl_spark.checks.binding_notes import effective_bind
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
 from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes, merged
+from clwl_spark.lakehouse.choices.past import Past, read_past
 from clwl_spark.lakehouse.choices.risks import on_gateway, possible_opens
-from clwl_spark.lakehouse.choices.uses import read_put_kinds, read_uses
+from clwl_spark.lakehouse.choices.uses import RouteKey, read_put_kinds, read_uses, resolved_names
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.runs.stated_handles import stated_handles
@@ -126,8 +127,9 @@ class KeptRoutes:
         self._add_keeping(unused, kept)
         return kept
 
-    def _suspects(self) -> list[_Key]:
-        """Return the puts that can be bound, and can have had a route that they now lack."""
+    @cached_property
+    def _bindable(self) -> dict[_Key, Sequence[Hop]]:
+        """The hops of the puts that can be bound."""
         groups = [each for each in self._counts.groups if each.put.object_type == ObjectType.QUEUE]
         bound = {group.put for group in groups if group.path.is_bound}
         hops: dict[_Key, Sequence[Hop]] = {}
@@ -136,21 +138,34 @@ class KeptRoutes:
                 of_put = self._paths_of(snapshot_id).flow(put).hops
                 if put in bound or effective_bind(of_put[0]) == Bind.ON_OPEN:
                     hops[snapshot_id, put] = of_put
-        if not hops:
-            return []
+        return hops
 
-        names = {_name_of(hop) for of_put in hops.values() for hop in of_put}
-        hours = [to_epoch_micros(group.hour) for group in groups]
+    @cached_property
+    def _period(self) -> range:
+        hours = [to_epoch_micros(group.hour) for group in self._counts.groups]
+        return range(min(hours), max(hours) + HOUR)
+
+    @cached_property
+    def _past(self) -> Past:
+        places = {_without_options(hop.place) for hops in self._bindable.values() for hop in hops}
+        return read_past(self._whole_lake, self._history, places, self._period.stop)
+
+    def _suspects(self) -> list[_Key]:
+        """Return the puts that can be bound, and can have had a route that they now lack."""
+        if not self._bindable:
+            return []
+        hops = [hop for of_put in self._bindable.values() for hop in of_put]
+        names = {name for hop in hops for name in resolved_names(hop.plan)}
         shrunk = self._history.names_that_lose_hosts(
-            self._whole_lake, names, min(hours) - HANDLE_AGE, max(hours) + HOUR
+            self._whole_lake, names, self._period.start - HANDLE_AGE, self._period.stop
         )
-        return [
-            key
-            for key, of_put in hops.items()
-            if any(
-                _name_of(hop) in shrunk or _lost(hop, as_routes(hop.candidates)) for hop in of_put
-            )
-        ]
+
+        def is_suspect(hop: Hop) -> bool:
+            had = [each.route for each in self._past.get(_without_options(hop.place), ())]
+            routes = [*as_routes(hop.candidates), *had]
+            return _lost(hop, routes) or not shrunk.isdisjoint(resolved_names(hop.plan))
+
+        return [key for key, of_put in self._bindable.items() if any(map(is_suspect, of_put))]
 
     def _read_cohorts(self, targets: Collection[Put]) -> list[Cohort]:
         counts = read_counts(self._context.lake)
@@ -160,7 +175,7 @@ class KeptRoutes:
             if use.happens and use.target in targets and use.snapshot_id in self._history.periods
         ]
         kinds = read_put_kinds(counts.lake, targets)
-        return Draw(counts, self._whole_lake, uses, kinds, self._null_open_id).cohorts()
+        return Draw(counts, self._whole_lake, uses, kinds, self._null_open_id, self._past).cohorts()
 
     def _add_keeping(self, cohorts: Mapping[_Key, Sequence[Cohort]], kept: _Kept) -> None:
         """Add the cohorts that can be on a lost route. Those added before lead to more gateways."""
@@ -182,10 +197,7 @@ class KeptRoutes:
                 for each in opens
                 if each.snapshot_id and _lost(now.hop, each.routes)
             ]
-            routes = dict(merged(opens))
-            # The draw's own handle can be older than a handle of unknown age is taken to be.
-            if cohort.route and (drawn := as_routes(now.hop.candidates).get(cohort.route)):
-                routes.setdefault(cohort.route, drawn)
+            routes = merged(opens)
             if not cohort.shown and len(routes) > 1 and _lost(now.hop, routes):
                 then = _with_routes(self._paths_of(key[0]), now.hop, routes)
                 is_only = cohort.choices == 1 and at_places[key, cohort.place] == 1
@@ -238,13 +250,9 @@ def _without_options(put: Put) -> Put:
     return Put.of(put.request(""))
 
 
-def _name_of(hop: Hop) -> str:
-    return str(hop.plan[c.RESOLVED_QMGR] or hop.plan[c.RESOLVED_OBJECT] or "")
-
-
-def _lost(hop: Hop, routes: Routes) -> bool:
+def _lost(hop: Hop, routes: Iterable[RouteKey]) -> bool:
     """Return whether a new open lacks one of some routes."""
-    return not routes.keys() <= as_routes(surviving(hop.candidates)).keys()
+    return not set(routes) <= as_routes(surviving(hop.candidates)).keys()
 
 
 def _with_routes(paths: Paths, hop: Hop, candidates: Routes) -> FlowHop:
@@ -260,7 +268,7 @@ def _with_routes(paths: Paths, hop: Hop, candidates: Routes) -> FlowHop:
             c.PUT_REASON: None,
             EXPECTED_SHARE: 1 / len(candidates),
         }
-        for (host, channel), row in candidates.items()
+        for (host, channel, _), row in candidates.items()
     ]
     bound = build_hop(hop.place, hop.plan, routes, network, hop.candidates)
     flow_hop = evaluate_hop(network, bound, {}, has_exit=False)
