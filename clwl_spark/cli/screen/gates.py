@@ -111,7 +111,10 @@ def gates_summary(report: ValidationReport) -> str:
     """Return one line with the snapshot's status and the numbers of gates that did not pass."""
     errors, warnings, unevaluated = _count_not_passed(report)
     total = len(report.results) + len(report.skipped)
+    unproven = _count_unproven(report)
     counts = f"{counted(total, 'gate')}, {errors} failed, {warnings} with warnings"
+    if unproven:
+        counts += f", {unproven} not proven"
     if unevaluated:
         counts += f", {unevaluated} not evaluated"
     if report.status is None:
@@ -132,10 +135,15 @@ def gates_summary(report: ValidationReport) -> str:
 
 def _count_not_passed(report: ValidationReport) -> tuple[int, int, int]:
     return (
-        len(report.having(GateVerdict.FAILED, Severity.ERROR)),
+        len(report.having(GateVerdict.FAILED, Severity.ERROR)) - _count_unproven(report),
         len(report.having(GateVerdict.FAILED, Severity.WARN)),
         len(report.broken) + len(report.skipped),
     )
+
+
+def _count_unproven(report: ValidationReport) -> int:
+    failures = report.having(GateVerdict.FAILED, Severity.ERROR)
+    return sum(result.found.is_unproven for result in failures)
 
 
 def _subject(report: ValidationReport) -> str:
@@ -150,8 +158,10 @@ def _report_css_class(report: ValidationReport) -> str:
 
 def _counts_html(report: ValidationReport) -> str:
     errors, warnings, unevaluated = _count_not_passed(report)
+    unproven = _count_unproven(report)
     counts = (
         ("failed", errors, "no"),
+        *([("not proven", unproven, "odd")] if unproven else []),
         ("warnings", warnings, "warn"),
         ("not evaluated", unevaluated, "odd"),
         ("passed", len(report.having(GateVerdict.PASSED)), "yes"),
@@ -184,7 +194,9 @@ def gate_style(result: GateResult) -> tuple[str, str]:
         return "odd", "NOT EVALUATED"
     if result.verdict == GateVerdict.PASSED:
         return "yes", "PASSED"
-    return ("no", "FAILED") if result.severity == Severity.ERROR else ("warn", "WARNING")
+    if result.severity == Severity.WARN:
+        return "warn", "WARNING"
+    return ("odd", "NOT PROVEN") if result.found.is_unproven else ("no", "FAILED")
 
 
 def _failing_rows_html(result: GateResult) -> str:
@@ -283,7 +295,10 @@ def _traffic_lines(report: ValidationReport) -> Iterator[str]:
         yield report.period.text
     arrivals = report.arrivals
     # There is nothing to say about arrivals if the end of every message is unknown.
-    if arrivals and arrivals.messages > arrivals.unknown:
+    if arrivals and report.doubts and not (arrivals.not_arrived or arrivals.unknown):
+        messages = format_amount(arrivals.messages)
+        yield f"The simulation delivers {messages} of {messages} messages, but that is not proven."
+    elif arrivals and arrivals.messages > arrivals.unknown:
         prediction = (
             "are not expected to arrive" if arrivals.is_expected else "are predicted not to arrive"
         )

@@ -63,11 +63,16 @@ def can_affect(edit: Edit, plans: Collection[PutPlan]) -> bool:
 
 
 def effects_of(
-    edits: Sequence[Edit], before: PutPlan, now: PutPlan, received: Mapping[str, float]
+    edits: Sequence[Edit],
+    before: PutPlan,
+    now: PutPlan,
+    received: Mapping[str, float],
+    chosen: Collection[str],
 ) -> Iterator[Effect]:
     """Yield the effects of the edits that lie between two plans of a chooser.
 
-    `received` counts by host the messages that were put under the later plan.
+    `received` counts by host the messages that were put under the later plan. `chosen` are the
+    hosts that some message has chosen since the earlier one. The others have only older handles.
     """
     total = sum(received.values())
     old = _shares(before)
@@ -82,7 +87,10 @@ def effects_of(
     # Count what the hosts really got, because bindings can keep messages where they were.
     old_hosts = _by_host(old)
     gains = _differences(old_hosts, _by_host(new))
-    moved = sum(received.get(host, 0) - old_hosts.get(host, 0) * total for host in _gainers(gains))
+    # The messages of a handle that was opened before the edits cannot move.
+    free = {host: messages for host, messages in received.items() if host in chosen}
+    free_total = sum(free.values())
+    moved = sum(free.get(host, 0) - old_hosts.get(host, 0) * free_total for host in _gainers(gains))
     parts = [
         (eliminating, _differences(old_hosts, _by_host(between))),
         (weighting, _differences(_by_host(between), _by_host(new))),

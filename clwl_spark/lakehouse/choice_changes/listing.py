@@ -42,7 +42,7 @@ from clwl_spark.tables.timestamps import (
 _CHOICES: Final = """
 SELECT
   c.sender, c.object_name, c.qmgr, c.object_type, c.at_object_name, c.at_object_qmgr, c.via,
-  c.snapshot_id, c.host,
+  c.snapshot_id, c.host, c.is_bound,
   -- A message that has waited can have the plan of a later snapshot.
   CASE WHEN NOT c.is_rerouted THEN c.plan_id END AS plan_id,
   CAST(coalesce(sum(n.messages), 0) AS BIGINT) AS messages
@@ -50,7 +50,7 @@ FROM choice_paths AS c
 LEFT JOIN (SELECT path_id, sum(messages) AS messages FROM current_counts GROUP BY path_id) AS n
   ON n.path_id = c.path_id
 WHERE c.happens
-GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10
+GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11
 """
 
 
@@ -149,6 +149,7 @@ class _Chooser:
 
     Attributes:
         names: what the applications put to, and what that resolves to.
+        choices: the positions and hosts for which a message chose, and was not bound already.
         edits: those that can affect it. `starts` are the first positions of its spans.
     """
 
@@ -156,6 +157,7 @@ class _Chooser:
     names: set[str] = field(default_factory=set)
     plans: dict[int, PutPlan] = field(default_factory=dict)
     received: dict[int, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+    choices: set[tuple[int, str]] = field(default_factory=set)
     edits: Sequence[Edit] = ()
     starts: Sequence[int] = (0,)
 
@@ -192,7 +194,9 @@ class _Chooser:
             latest = {edit.subject: edit for edit in self.edits if edit.separates(before, now)}
             between = list(latest.values())
             received = self.received[now]
-            for effect in effects_of(between, self.plans[before], self.plans[now], received):
+            chosen = {host for at, host in self.choices if before < self.span_of(at) <= now}
+            plans = (self.plans[before], self.plans[now])
+            for effect in effects_of(between, *plans, received, chosen):
                 edit = effect.edit
                 # The other edits are compared with their own earlier choice.
                 if edit.holds_at(now) and self.span_of(edit.positions[0] - 1) == before:
@@ -269,6 +273,8 @@ def _read_choosers(lake: Lake, heads: Sequence[SnapshotHead], sender: str | None
         chooser = choosers.setdefault(put, _Chooser(put))
         position = positions[row[c.SNAPSHOT_ID]]
         chooser.received[position][row["host"]] += row["messages"]
+        if row["messages"] and not row["is_bound"]:
+            chooser.choices.add((position, row["host"]))
         chooser.names |= {row[c.OBJECT_NAME], put.object_name}
         if plan := plans.get(row[c.PLAN_ID]):
             chooser.plans[position] = plan

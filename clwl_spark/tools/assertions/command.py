@@ -95,6 +95,10 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
     report = check_assertions(
         options.assertions, paths, context=context, puts=put_volumes(options.puts)
     )
+    if options.table_access().scans_messages:
+        from clwl_spark.tools.assertions.intent_checks.real_handles import with_real_handles
+
+        report = with_real_handles(report, paths, context)
     context.progress("assertions", total, total)
     if options.junit is not None:
         write_output_file(options.junit, junit_xml(report), "--junit")

@@ -173,6 +173,61 @@ def binding_swing(
     return Swing(extent, own.handles.reason(hop) if own else channel_reason(hop.place.qmgr), parts)
 
 
+def binds_twice(paths: Paths, bound: Sequence[Visit]) -> bool:
+    """Return whether one of a put's bindings decides how many messages reach another."""
+    places = {visit.flow_hop.hop.place for visit in bound}
+    onward = (later for visit in bound for later in visit.flow_hop.next_hops)
+    return any(hop.place in places for later in onward for hop in paths.flow(later).hops)
+
+
+def parts_of_chain(
+    paths: Paths, first: Visit, by_route: ByRoute, messages: float, own: HandlesInHour | None
+) -> list[Extent] | None:
+    """Return what all bindings of a put can add together; None if it can be anything.
+
+    Each channel on the way keeps one route, so a handle's messages all end in the same place.
+    """
+    hop = first.flow_hop.hop
+    sizes = [messages]
+    if len(hop.branches) > 1 and not (first.is_bound and first.is_by_channel):
+        if not (first.is_bound and own) or own.handles.rounding(hop)[own.hour]:
+            return None
+        sizes = own.handles.sizes(hop, own.hour, among=messages)
+    ends = _ends_of(paths, first.flow_hop, by_route)
+    if not ends:
+        return None
+    usual = long_run_reach(by_route(first.flow_hop))
+    gains = [end - usual for end in ends]
+    rest = messages - sum(sizes)
+    possible = [Extent(rest * min(gains), rest * max(gains))]
+    for size in sizes:
+        possible = sum_of(possible, [Extent(size * gain, size * gain) for gain in gains])
+    return possible
+
+
+def _ends_of(
+    paths: Paths, flow_hop: FlowHop, by_route: ByRoute, passed: tuple[Put, ...] = ()
+) -> set[float] | None:
+    """Return what a message can add on each chain of bound routes; None if some hop splits them."""
+    ends = set()
+    for branch, (reached, total) in by_route(flow_hop):
+        if branch.share * total <= 0:
+            continue
+        if branch.to is None or leeway(paths, branch, by_route) == (0.0, 0.0):
+            ends.add(reached / total)
+            continue
+        later = paths.flow_hops[branch.to]
+        splits = len(later.hop.branches) > 1 and not keeps_its_choice(later.hop, is_by_channel=True)
+        if splits or branch.to in passed:
+            return None
+        onward = _ends_of(paths, later, by_route, (*passed, branch.to))
+        if onward is None:
+            return None
+        on_this_hop = reached / total - long_run_reach(by_route(later))
+        ends.update(on_this_hop + end for end in onward)
+    return ends
+
+
 def certain_overload(fact: LoadFact, streams: Iterable[Stream]) -> tuple[list[str], float] | None:
     """Return some names of a limit and a load over it that one of them gets, wherever messages go.
 

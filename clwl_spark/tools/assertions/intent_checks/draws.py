@@ -36,9 +36,11 @@ from clwl_spark.tools.assertions.intent_checks.bindings import (
     Stream,
     Visit,
     binding_swing,
+    binds_twice,
     has_a_stake,
     leeway,
     long_run_reach,
+    parts_of_chain,
     reaches_of,
     visits_of,
 )
@@ -47,6 +49,7 @@ from clwl_spark.tools.assertions.intent_checks.judgement import (
     NEGLIGIBLE,
     Figure,
     Swing,
+    together,
 )
 from clwl_spark.tools.assertions.intent_checks.kept_routes import KeptChoice, KeptRoutes
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts, RouteKey, total_of
@@ -122,7 +125,7 @@ class _Pool:
     """The messages for which one queue manager chooses among the same routes.
 
     Attributes:
-        choice, snapshot_id: those of its first messages.
+        choice, snapshot_id, put: those of its first messages.
         times: the hours and snapshots of all of them.
         passing: the messages that are expected here. Another draw can bring more than `counts`.
         astray: what bound messages on other routes add, less what is expected of them.
@@ -130,6 +133,7 @@ class _Pool:
 
     choice: _Choice
     snapshot_id: str
+    put: Put
     is_bound: bool
     times: set[tuple[datetime, str]] = field(default_factory=set)
     counts: Counter[RouteKey] = field(default_factory=Counter)
@@ -237,14 +241,15 @@ class Draws:
             for cell in _cells(groups).values()
             if (swing := self._older_choices(cell, meter, is_share=is_share))
         ]
+        bound = group_by((pool for pool in pools if pool.is_bound), lambda pool: pool.put.qmgr)
+        for sender, own in bound.items():
+            sent = [group for group in groups if group.put.qmgr == sender]
+            swings += self._bindings(own, sent, meter, is_share=is_share, is_period=is_period)
         by_chance = []
         for pool in pools:
             if reason := self._catching_up(pool):
                 swings.append(self._catch_up_swing(pool, reason, is_share=is_share))
-                if pool.is_bound:
-                    swings.append(self._binding(pool, is_share=is_share, is_period=is_period))
             elif pool.is_bound:
-                swings.append(self._binding(pool, is_share=is_share, is_period=is_period))
                 swings.append(_recorded_binding(pool, is_share=is_share))
             elif self._has_pattern(pool):
                 swings.append(self._pattern(pool))
@@ -274,9 +279,10 @@ class Draws:
         for (hour, snapshot_id, put), cell in _cells(groups).items():
             for choice in self._choices(snapshot_id, put, meter):
                 is_bound = self._binds(choice.visit, snapshot_id, hour)
-                # Puts share a rotation, but each has its own handles.
-                key = (choice.routes, choice.visit.flow_hop.hop.place if is_bound else None)
-                pool = pools.setdefault(key, _Pool(choice, snapshot_id, is_bound))
+                # Puts share a rotation, but each has its own handles, as has each sender's channel.
+                handles = (put.qmgr, choice.visit.flow_hop.hop.place) if is_bound else None
+                new_pool = _Pool(choice, snapshot_id, put, is_bound)
+                pool = pools.setdefault((choice.routes, handles), new_pool)
                 pool.times.add((hour, snapshot_id))
                 pool.passing += total_of(cell) * choice.visit.times
                 for group in cell:
@@ -325,11 +331,51 @@ class Draws:
             return False
         return bool(own.handles.movable(hop)[own.hour])
 
+    def _bindings(
+        self,
+        pools: Sequence[_Pool],
+        groups: Sequence[Group],
+        meter: Meter,
+        *,
+        is_share: bool,
+        is_period: bool,
+    ) -> list[Swing]:
+        """Return the swings of one sender's bound pools. `groups` has that sender's messages."""
+        swings = [self._binding(pool, is_share=is_share, is_period=is_period) for pool in pools]
+        cells = _cells(groups)
+
+        def is_chain(hour: datetime, snapshot_id: str, put: Put) -> bool:
+            visits = self._visits(snapshot_id, put)
+            bound = [visit for visit in visits if self._binds(visit, snapshot_id, hour)]
+            return binds_twice(self.paths_of(snapshot_id), bound)
+
+        has_channel = any(pool.choice.visit.is_by_channel for pool in pools)
+        if not (has_channel and any(is_chain(*cell) for cell in cells)):
+            return swings
+
+        def find_parts() -> list[Extent] | None:
+            hour, snapshot_id, put = min(cells)
+            choices = {(*self._routes_of(name, each, meter), each) for _, name, each in cells}
+            if len(choices) > 1 or any(pool.recorded or pool.astray for pool in pools):
+                return None
+            return parts_of_chain(
+                self.paths_of(snapshot_id),
+                self._visits(snapshot_id, put)[0],
+                partial(meter.by_route, snapshot_id, put),
+                total_of(groups),
+                self._handles_in(snapshot_id, None if is_period else hour),
+            )
+
+        return [together(swings).narrowed(find_parts)]
+
+    def _routes_of(self, snapshot_id: str, put: Put, meter: Meter) -> list[tuple[_Route, ...]]:
+        return [choice.routes for choice in self._choices(snapshot_id, put, meter)]
+
     def _binding(self, pool: _Pool, *, is_share: bool, is_period: bool) -> Swing:
         own = None
         if not pool.choice.visit.is_by_channel:
             own = self._handles_in(pool.snapshot_id, None if is_period else min(pool.times)[0])
-        return binding_swing(
+        swing = binding_swing(
             pool.hop,
             [route.as_reach() for route in pool.choice.routes],
             pool.passing * pool.open_part,
@@ -337,6 +383,18 @@ class Draws:
             is_competing=bool(own) and self._is_competing(pool),
             is_rounded=is_share,
         )
+        return swing.narrowed(partial(self._exchanged_hosts, pool)) if own else swing
+
+    def _exchanged_hosts(self, pool: _Pool) -> Sequence[Extent] | None:
+        """Return what handles can add if their rotation keeps them apart, as in the draw."""
+        routes = pool.choice.routes
+        binds_again = any(route.leeway != (0.0, 0.0) for route in routes)
+        if binds_again or pool.recorded or pool.astray or self._is_by_factor(pool):
+            return None
+        turns = frozenset((host, channel or "") for (_, host, channel), *_ in routes)
+        if pool.drawn.sum() != pool.passing or not self.kept.were_opened_in_turn(pool.put, turns):
+            return None
+        return _other_starts(pool).possible()
 
     def _older_choices(
         self, cell: Sequence[Group], meter: Meter, *, is_share: bool
@@ -602,7 +660,7 @@ def _astray(cell: Iterable[Group], hop: Hop, meter: Meter, usual: float) -> floa
 def _has_earlier_target(group: Group, hop: Hop) -> bool:
     """Return whether some messages are bound to a queue that their alias no longer names."""
     names = {branch.route[c.DEST_OBJECT] for branch in hop.branches if branch.route}
-    return group.path.is_bound and names.isdisjoint(group.path.names)
+    return group.path.is_bound and names.isdisjoint(group.path.used_names)
 
 
 def _is_within(deviation: float, rounding: float, variance: float) -> bool:

@@ -41,6 +41,19 @@ class Swing(NamedTuple):
     def among(cls, parts: Sequence[Extent], reason: str) -> "Swing":
         return cls(hull(parts), reason, lambda: parts)
 
+    def possible(self) -> Sequence[Extent]:
+        return self.parts() if self.parts else [self.extent]
+
+    def narrowed(self, find_parts: Callable[[], Sequence[Extent] | None]) -> "Swing":
+        """Return the swing with the parts that a function finds, or with its own if it has none."""
+        least, most = self.extent
+
+        def parts() -> Sequence[Extent]:
+            found = find_parts() or self.possible()
+            return [Extent(*(min(max(end, least), most) for end in part)) for part in found]
+
+        return self._replace(parts=parts)
+
 
 @dataclass(frozen=True)
 class Figure:
@@ -66,7 +79,7 @@ class Figure:
         """The parts of `extent` that can occur, in ascending order."""
         offsets = [Extent(0.0, 0.0)]
         for swing in self.swings:
-            offsets = sum_of(offsets, swing.parts() if swing.parts else [swing.extent])
+            offsets = sum_of(offsets, swing.possible())
         return _joined(map(self._values, offsets))
 
     @property
@@ -103,6 +116,13 @@ class Figure:
             return Extent(least / self.total, most / self.total)
         # A load is a whole number of messages.
         return Extent(*sorted((ceil(round(least, _DIGITS)), floor(round(most, _DIGITS)))))
+
+
+def together(swings: Sequence[Swing]) -> Swing:
+    """Return one swing for some that depend on each other, so that their parts do not add up."""
+    least = sum(swing.extent.least for swing in swings)
+    most = sum(swing.extent.most for swing in swings)
+    return Swing(Extent(least, most), Figure(0.0, swings).reason)
 
 
 def hull(parts: Sequence[Extent]) -> Extent:

@@ -9,7 +9,7 @@ Source: SEMANTICS P53.
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Final, NamedTuple
 
 from clwl_spark.checks.binding_notes import effective_bind
@@ -17,7 +17,14 @@ from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
 from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes, merged
 from clwl_spark.lakehouse.choices.past import Past, read_past
 from clwl_spark.lakehouse.choices.risks import on_gateway, possible_opens
-from clwl_spark.lakehouse.choices.uses import RouteKey, read_put_kinds, read_uses, resolved_names
+from clwl_spark.lakehouse.choices.rotations import is_plain_rotation
+from clwl_spark.lakehouse.choices.uses import (
+    RouteKey,
+    Turn,
+    read_put_kinds,
+    read_uses,
+    resolved_names,
+)
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.runs.stated_handles import stated_handles
@@ -32,7 +39,8 @@ from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, surviving
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import group_by
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import HOUR, to_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, from_epoch_micros, to_epoch_micros
+from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts
 
 _WITHOUT_OPEN_ID: Final = (Chooser.SHARED, Chooser.UNSTATED)
@@ -93,6 +101,7 @@ class KeptRoutes:
         self._counts = counts
         self._paths_of = paths_of
         self._whole_lake = context.for_all_time().lake
+        self.were_opened_in_turn = cache(self._find_if_in_turn)
 
     def of(self, hour: datetime, snapshot_id: str, put: Put) -> list[KeptChoice]:
         """Return the kept choices that have messages of a put in an hour."""
@@ -106,6 +115,18 @@ class KeptRoutes:
             for cohort, opened_under in self._kept.opens.get((snapshot_id, put), ())
             if _is_in_use(cohort, hour)
         }
+
+    def _find_if_in_turn(self, put: Put, turns: frozenset[Turn]) -> bool:
+        """Return whether an application's handles all got their hosts from one plain rotation."""
+        cohorts = [each for each in self._read_cohorts([_without_options(put)]) if each.hop == 1]
+        periods = [self._history.periods.get(cohort.opened_under or "") for cohort in cohorts]
+        known = [period for period in periods if period]
+        if not known or len(known) < len(periods) or any(each.is_partly_shown for each in cohorts):
+            return False
+        since = from_epoch_micros(max(min(period.start for period in known), 0))
+        until = from_epoch_micros(min(max(period.stop for period in known), self._period.stop))
+        counts = read_counts(self._whole_lake.during(TimeSpan(since, until)))
+        return is_plain_rotation(counts, put.qmgr, turns)
 
     @cached_property
     def _kept(self) -> _Kept:

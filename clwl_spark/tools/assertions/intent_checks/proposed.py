@@ -45,13 +45,16 @@ from clwl_spark.tools.assertions.evaluate import (
 )
 from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.assertions.intent_checks.bindings import (
+    ByRoute,
     HandlesInHour,
     Reach,
     Stream,
     binding_swing,
+    binds_twice,
     certain_overload,
     has_a_stake,
     leeway,
+    parts_of_chain,
     visits_of,
 )
 from clwl_spark.tools.assertions.intent_checks.flows import (
@@ -61,7 +64,13 @@ from clwl_spark.tools.assertions.intent_checks.flows import (
     portion_of,
     portions_by_route,
 )
-from clwl_spark.tools.assertions.intent_checks.judgement import NEGLIGIBLE, Figure, Swing, hull
+from clwl_spark.tools.assertions.intent_checks.judgement import (
+    NEGLIGIBLE,
+    Figure,
+    Swing,
+    hull,
+    together,
+)
 from clwl_spark.tools.assertions.intent_checks.targets import (
     Instances,
     NotEvaluatedError,
@@ -315,10 +324,12 @@ class _TrafficCheck:
 
         # Without traffic, the question is whether some put can reach the standby.
         is_unproven = False
-        if self._handles and all(put in self._handles.puts for put in wrong):
-            shifts = _shifts(paths, wrong, standby, None, self._handles, is_rounded=False)
+        if self._traffic and self._handles and all(put in self._handles.puts for put in wrong):
+            ((_, loads),) = loads_during(self._paths, self._traffic, [outage_case(case)])
+            shifts = [*_shifts(paths, wrong, standby, loads, self._handles, is_rounded=False)]
             swings = [shift.swing for shift in shifts if shift.swing]
-            least = reached + sum(swing.extent.least for swing in swings)
+            least = reached + sum(shift.competing for shift in shifts)
+            least += sum(swing.extent.least for swing in swings)
             # Less than one message of a sender can be rounded down to none.
             is_unproven = min(least, max(expected.values())) < 1 - NEGLIGIBLE
             if is_unproven:
@@ -540,6 +551,7 @@ def _shifts(
     for put, messages in mix.items():
         # Without traffic, the share of an application's put is that of its opens.
         own_handles = handles if handles and put in handles.puts else None
+        swings = []
         for flow_hop, visits, is_by_channel, is_bound in visits_of(paths.flow(put), put):
             hop = flow_hop.hop
             sampled = loads.competing_shares(hop.place) if loads and own_handles else {}
@@ -559,8 +571,8 @@ def _shifts(
             competing = passing * (expected - by_weights)
             if loads and takes_turns:
                 stakes.append((hop.place, _stake(routes, sampled, passing, loads, hop.place)))
+            yield _Shift(competing)
             if not is_bound:
-                yield _Shift(competing)
                 continue
             swing = binding_swing(
                 hop,
@@ -570,7 +582,10 @@ def _shifts(
                 is_competing=bool(loads and loads.is_competing(hop.place)),
                 is_rounded=is_rounded,
             )
-            yield _Shift(competing, swing)
+            swings.append(swing)
+
+        swings = swings and _joined_if_chained(swings, paths, put, by_route, messages, own_handles)
+        yield from (_Shift(0.0, swing) for swing in swings)
 
     if loads and stakes:
         yield _Shift(0.0, caveat=Estimate.STATED if loads.hours == [None] else "")
@@ -580,6 +595,29 @@ def _shifts(
             certain = min(max(0.0, least), most)
             rest = [Extent(trial.least - certain, trial.most - certain) for trial in trials]
             yield _Shift(certain, Swing.among(rest, ORDER_REASON))
+
+
+def _joined_if_chained(
+    swings: list[Swing],
+    paths: Paths,
+    put: Put,
+    by_route: ByRoute,
+    messages: float,
+    handles: Handles | None,
+) -> list[Swing]:
+    """Return the swings of a put's bindings as one, if one of them leads to another."""
+    visits = list(visits_of(paths.flow(put), put))
+    bound = [
+        visit
+        for visit in visits
+        if visit.is_bound
+        and (visit.is_by_channel or (handles and handles.movable(visit.flow_hop.hop).any()))
+    ]
+    if not binds_twice(paths, bound):
+        return swings
+    own = HandlesInHour(handles) if handles else None
+    find_parts = partial(parts_of_chain, paths, visits[0], by_route, messages, own)
+    return [together(swings).narrowed(find_parts)]
 
 
 def _stake(

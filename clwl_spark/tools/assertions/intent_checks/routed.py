@@ -13,14 +13,16 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.reading import read_counts
+from clwl_spark.lakehouse.runs.stated_handles import stated_handles
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.frames import open_views
-from clwl_spark.mq.vocabulary import Bind, RouteSource, Via
+from clwl_spark.mq.vocabulary import Bind, NullOpenId, RouteSource, Via
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import to_arrow
+from clwl_spark.spark.frames import distinct_rows, to_arrow
+from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_PATHS
 from clwl_spark.tables.counts import PATHS
@@ -38,14 +40,20 @@ class StoredPath:
     """The names and the routes of one stored path.
 
     Attributes:
+        earlier_targets: the limited queues that an alias on it has named, which a handle can keep.
         recorded_on: the queue managers whose choice MQ has recorded.
     """
 
-    names: set[str] = field(default_factory=set)
+    used_names: set[str] = field(default_factory=set)
+    earlier_targets: set[str] = field(default_factory=set)
     routes: set[RouteKey] = field(default_factory=set)
     recorded_on: set[str] = field(default_factory=set)
     via: str = Via.LOCAL.value
     is_bound: bool = False
+
+    @property
+    def names(self) -> set[str]:
+        return self.used_names | self.earlier_targets
 
 
 class Group(NamedTuple):
@@ -92,6 +100,8 @@ class RoutedCounts:
             each.request.object_name for each in self._facts if isinstance(each, ShareFact)
         ]
         patterns += [fact.queue or "*" for fact in self._limits]
+        aliases = self._aliases_of_limited_queues()
+        patterns += [name for _, name in aliases]
         is_named = matches_any("object_name", patterns) | matches_any("dest_object", patterns)
 
         def select(hop_traffic: DataFrame, traffic: DataFrame) -> list[DataFrame]:
@@ -118,7 +128,8 @@ class RoutedCounts:
         paths: dict[int, StoredPath] = defaultdict(StoredPath)
         for hop in hops:
             path = paths[hop["path_id"]]
-            path.names |= {hop["object_name"], hop["dest_object"]}
+            path.used_names |= {hop["object_name"], hop["dest_object"]}
+            path.earlier_targets.update(aliases.get((hop["at_qmgr"], hop["object_name"]), ()))
             path.routes.add((hop["at_qmgr"], hop["dest_qmgr"], hop["channel"]))
             path.is_bound |= bool(hop["bound"])
             if hop["hop"] == 1:
@@ -132,7 +143,7 @@ class RoutedCounts:
         """The groups whose paths use a name, by hour."""
         by_name: dict[str, dict[datetime, list[Group]]] = defaultdict(lambda: defaultdict(list))
         for group in self.groups:
-            for name in group.path.names:
+            for name in group.path.used_names:
                 by_name[name][group.hour].append(group)
         return by_name
 
@@ -174,6 +185,22 @@ class RoutedCounts:
             return [traffic.where("path_id IS NULL AND disposition = 'unknown'").limit(1)]
 
         return bool(self._read(["traffic"], select)[0])
+
+    def _aliases_of_limited_queues(self) -> dict[tuple[str, str], set[str]]:
+        """Return the queues with a limit that each queue manager's aliases have ever named.
+
+        The draw follows a handle with an open_id to an earlier target, but not one of unknown age.
+        """
+        queues = [fact.queue for fact in self._limits if fact.queue]
+        if not queues or stated_handles(self._lake) == NullOpenId.OWN:
+            return {}
+        plans = self._lake.read_or_empty(ROUTE_PLANS.name)
+        is_alias = F.col(c.RESOLVED_OBJECT) != F.col(c.OBJECT_NAME)
+        plans = plans.where(is_alias & matches_any(c.RESOLVED_OBJECT, queues))
+        aliases = defaultdict(set)
+        for qmgr, name, target in distinct_rows(plans, c.QMGR, c.OBJECT_NAME, c.RESOLVED_OBJECT):
+            aliases[qmgr, name].add(target)
+        return dict(aliases)
 
     def _records(self) -> Iterator[DataFrame]:
         """Yield the hops of stored paths that have the route which MQ recorded."""

@@ -30,15 +30,18 @@ HANDLES = {
     "ONE": [1],
     "THREE": [1, 2, 3],
     "UNEQUAL": [1, 1, 1, 1, 2],
+    "APART": [1, 2, 1, 1],
+    "JOINED": [1, 2, 3, 1],
     "SEEN": [1, 2],
     "STAYS": [1],
     "GATE": None,
     "TWICE": [1],
     "FLOOR": [1],
+    "CHAIN": [1, 2, 1],
     "SPARE": [1],
 }
 """The handles that take each estate's 60 puts an hour in turn. Only FREE does not bind on open."""
-GATEWAYS = {"GATE": ["GW"], "TWICE": ["GW", "B"], "FLOOR": ["GW", "A"]}
+GATEWAYS = {"GATE": ["GW"], "TWICE": ["GW", "B"], "FLOOR": ["GW", "A"], "CHAIN": ["GW", "B"]}
 """The gateways by which APP reaches Q. One that is a host too keeps what it gets."""
 OTHERS = (
     "ODD",
@@ -93,6 +96,13 @@ IN_BOTH = {
     **expecting("unknown", limit("TWICE", 59), share("TWICE", "<= 99%"), limit("FLOOR", 0)),
     **expecting("unknown", share("FLOOR", ">= 1%")),
     **expecting("ok", limit("TWICE", 60)),
+    **expecting("harm", share("TWICE")),
+    **expecting("unknown", share("CHAIN", "between 30% and 36%")[:1]),
+    **expecting("harm", share("CHAIN", "between 45% and 55%")),
+    # Two handles that are opened in turn get different hosts. The third joins the first.
+    **expecting("ok", limit("APART", 45), limit("JOINED", 45)),
+    **expecting("unknown", limit("APART", 44), limit("JOINED", 44), saying="each handle"),
+    **expecting("unknown", ["standby(TURN.R on TURN.A)"], saying="rotation"),
     **expecting("unknown", limit("ODD", 30), saying="rotation"),
     **expecting("harm", any_host("ODD", 30)),
     # Each of four senders gives a host 7 or 8 of its 15 messages.
@@ -107,17 +117,17 @@ IN_BOTH = {
     **expecting("ok", share("HOME"), limit("HOME", 31)),
     **expecting("unknown", limit("HOME", 30), saying="rotation"),
     **expecting("ok", limit("RIVAL", 29)[:1]),
+    **expecting("ok", share("SEEN"), limit("SEEN", 30)),
+    **expecting("harm", limit("SEEN", 29)),
+    # The handle may have chosen B before B was suspended.
+    **expecting("unknown", ["load(STAYS.Q on STAYS.B) <= 90 per hour"], saying="each handle"),
 }
 """The job and `assert` must agree on these."""
 IN_THE_JOB = {
     **expecting("unknown", [MISSPELLED], saying="cannot be evaluated"),
-    **expecting("ok", share("SEEN"), limit("SEEN", 30)),
-    **expecting("harm", limit("SEEN", 29)),
     # Messages that wait for both channels count once they have arrived.
     **expecting("ok", share("WAIT"), limit("WAIT", 30)),
     **expecting("harm", limit("WAIT", 29)),
-    # The handle may have chosen B before B was suspended.
-    **expecting("unknown", ["load(STAYS.Q on STAYS.B) <= 90 per hour"], saying="each handle"),
     **expecting("ok", share("RESUME"), share("ENABLE"), share("SLOW")),
     **expecting("unknown", limit("RESUME", 40)[1:], limit("ENABLE", 40)[1:], saying="catches up"),
     **expecting("harm", limit("RESUME", 29)[1:]),
@@ -298,3 +308,9 @@ def test_only_an_unproven_assertion_passes_with_fail_on_harm(night, fact, fail_o
     outcomes = replace(job.validate_outcomes, results=results)
     result = replace(job, validate_outcomes=outcomes, fail_on=fail_on and Verdict(fail_on))
     assert (outcomes in result.failed_validations) == failed
+
+
+@pytest.mark.core
+def test_a_change_of_choice_moves_no_message_of_an_older_handle(night):
+    changes = night[0].to_json()["choice_changes"]
+    assert [change["messages"] for change in changes if change["qmgr"] == "STAYS.B"] == [0]
