@@ -56,6 +56,8 @@ MAIN_VIEWS: Final = (
 DESCRIBED_TABLES: Final = frozenset(
     {
         *(table.name for table in TOPOLOGY),
+        "assertions",
+        "maintenance_windows",
         "message_channels",
         "queue_status",
         "xmitq_links",

@@ -66,7 +66,7 @@ COMMANDS: Final = {name: panel for panel, names in PANELS.items() for name in na
 
 _JOB_TOOLS: Final = {
     "assertions": "clwl_spark.tools.assertions.intent_checks.gates",
-    "standbys": "clwl_spark.tools.assertions.intent",
+    "intent": "clwl_spark.tools.assertions.intent",
     "observed": "clwl_spark.tools.conform.gates",
     "report": "clwl_spark.tools.report.write",
 }

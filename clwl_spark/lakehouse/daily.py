@@ -13,6 +13,11 @@ from typing import Final
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.feeds import may_be_empty
 from clwl_spark.lakehouse.coverage.schedules import store_schedule
+from clwl_spark.lakehouse.intent import (
+    mark_intent_reported,
+    state_intents,
+    unreported_intent_changes,
+)
 from clwl_spark.lakehouse.job.alert import alert_of_error, alert_of_job
 from clwl_spark.lakehouse.job.choice_changes import choice_changes_of_job
 from clwl_spark.lakehouse.job.judged_puts import (
@@ -31,17 +36,18 @@ from clwl_spark.lakehouse.job.route import route_new_puts
 from clwl_spark.lakehouse.job.settings import JobSettings
 from clwl_spark.lakehouse.job.summary import summarize
 from clwl_spark.lakehouse.job.topology import confirm_topology, ingest_topology
-from clwl_spark.lakehouse.job.validate import validate_new_snapshots
+from clwl_spark.lakehouse.job.validate import read_gate_files, validate_new_snapshots
 from clwl_spark.lakehouse.job.verdict import with_failed_steps
 from clwl_spark.lakehouse.runs.journal import Changes, record_reported, unreported_changes
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.tolerance import read_tolerance
 from clwl_spark.lakehouse.validate.new_warnings import find_new_warnings
+from clwl_spark.rules.exit import load_exit
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.spark.parallel import jobs_named
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import MESSAGES, SNAPSHOTS
 from clwl_spark.time_options import TimeSpan
 
 _SHARING_STEPS: Final = ("summary", "validate outcomes")
@@ -88,6 +94,11 @@ def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
 
 def _store_input(context: Context, settings: JobSettings) -> DailyResult:
     """Run the steps `ingest`, `validate` and `load`. The result's account is still empty."""
+    # A mistake in one of the user's files must not leave the night half done.
+    read_gate_files(settings.gates)
+    intents = settings.read_intent()
+    load_exit(context.settings.exit)
+
     captures = settings.captures
     if not (settings.records or context.lake.exists(MESSAGES.name)):
         # There are no puts, so no outcomes will be checked. Without `is_daily`, the snapshot's
@@ -97,6 +108,11 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
     with _step(context, "ingest") as current:
         ingested = ingest_topology(current, captures, settings.tables) if captures else None
     with _step(context, "validate") as current:
+        # This comes before the load, because another job can be the one to judge these puts.
+        if intents and current.lake.exists(SNAPSHOTS.name):
+            feed = settings.records.feed if settings.records else None
+            state_intents(current.lake, intents, feed.feed if feed else "")
+        intent_changes = unreported_intent_changes(current.lake)
         summary = ingested.summary if ingested else None
         gates = validate_new_snapshots(current, settings.gates, summary)
     with _step(context, "load") as current:
@@ -109,9 +125,8 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
         if ingested:
             summary, gates = confirm_topology(current, settings, ingested, gates)
 
-    return DailyResult(
-        summary, gates, loaded, Account(), fail_on=settings.fail_on, load_error=load_error
-    )
+    result = DailyResult(summary, gates, loaded, Account(), fail_on=settings.fail_on)
+    return replace(result, load_error=load_error, intent_changes=intent_changes)
 
 
 def _update_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
@@ -197,6 +212,8 @@ def _puts_to_judge(
 
 def mark_reported(context: Context, result: DailyResult) -> None:
     """Record that the user has the verdict. Until then, the next job reports the same puts."""
+    if result.intent_changes:
+        mark_intent_reported(context.lake)
     if result.changes:
         record_reported(context.lake, result.changes, result.puts.open_causes)
 

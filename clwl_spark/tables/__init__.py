@@ -27,6 +27,7 @@ from clwl_spark.tables.hops import (
     HOPS,
     XMITQ_LINKS,
 )
+from clwl_spark.tables.intent import ASSERTIONS, MAINTENANCE_WINDOWS
 from clwl_spark.tables.ledger import LEDGER
 from clwl_spark.tables.loading import (
     CLOSED_HANDLES,
@@ -168,6 +169,8 @@ TABLES: Final[dict[str, Table]] = {
         STORED_COVERAGE,
         JOB_JOURNAL,
         TOLERANCES,
+        ASSERTIONS,
+        MAINTENANCE_WINDOWS,
         XMITQ_LINKS,
         TOPIC_COSTS,
         TOPIC_CONFLICTS,
@@ -198,7 +201,15 @@ TABLES: Final[dict[str, Table]] = {
     )
 }
 
-_DESCRIBED_IN_LEDGER: Final = (RUNS, LOADS, LOAD_PROBLEMS, CAPTURE_LOG, BALANCE_HISTORY)
+_DESCRIBED_IN_LEDGER: Final = (
+    RUNS,
+    LOADS,
+    LOAD_PROBLEMS,
+    CAPTURE_LOG,
+    BALANCE_HISTORY,
+    ASSERTIONS,
+    MAINTENANCE_WINDOWS,
+)
 _INTERNAL_IN_LEDGER: Final = (
     ARCHIVE_FILES,
     CAPTURE_TIMES,

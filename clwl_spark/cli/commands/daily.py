@@ -15,12 +15,14 @@ from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag, same_flag
 from clwl_spark.cli.base.runner import (
     Common,
+    load_settings,
     open_lake,
     print_result,
     showing_progress,
 )
 from clwl_spark.cli.command_list import command_module, job_tool
 from clwl_spark.cli.commands import ingest, load, restate, route, validate
+from clwl_spark.cli.commands.daily_settings import with_daily_settings
 from clwl_spark.errors import UsageError
 from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.spark.collector import collector_paused
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
     from clwl_spark.lakehouse.job.settings import JobSettings, ReportWriter, Scope
     from clwl_spark.lakehouse.job.topology_tables import TableOptions
     from clwl_spark.lakehouse.load.kept.columns import KeptColumn
+    from clwl_spark.settings import Settings
     from clwl_spark.spark.user_frames import Frame
     from clwl_spark.time_options import TimeSpan
 
@@ -95,12 +98,11 @@ class DailyOptions(Options):
         "Command to run once if the job fails, such as 'notify --team mq'. It runs without a "
         "shell, and receives a summary as JSON on standard input.",
     )
-    since: str | datetime = flag(
+    since: str | datetime | None = flag(
         "--since T",
         "Check and report the puts from this time, date or age (such as 2d) on. The default, "
         "changed, selects the job's puts and those whose result it has changed. An age always "
         "includes them. With all, the gates and the report cover the whole lake.",
-        default=_CHANGED,
     )
     report: Location | None = flag(
         "--report DIR",
@@ -111,15 +113,15 @@ class DailyOptions(Options):
     gx_checkpoint: str | object = same_flag(validate.ValidateOptions, "gx_checkpoint")
     gx_import: Sequence[str] = same_flag(validate.ValidateOptions, "gx_import")
     suite_parameters: Mapping[str, Any] = same_flag(validate.ValidateOptions, "suite_parameters")
-    fail_on: str = flag(
+    fail_on: str | None = flag(
         "--fail-on VERDICT",
         "Exit with code 1 if the verdict is this or worse. The default, unknown, includes harm. "
         "With never, only a failed gate fails the job.",
-        default="unknown",
     )
     accept: Sequence[str] = flag(
         "--accept KEY|NAME[@SENDER]|QM",
-        "Leave a known failure out of the verdict and the alert, by the key that the job prints or "
+        "Leave a known failure or breach out of the verdict and the alert, by the key that the job "
+        "prints or "
         "by the name that is put to. An asterisk in a name matches any characters. A queue "
         "manager's name instead takes its files as they are, although its dump seems missing, cut "
         "short or old. Without a dump, it keeps its last definitions if it is still in use. May be "
@@ -152,10 +154,17 @@ class DailyOptions(Options):
     frame: Frame | None = None
     """From Python, a DataFrame of puts in place of `records`."""
 
-    def __post_init__(self) -> None:
+    def completed(self, settings: Settings) -> DailyOptions:
+        """Return the options with the settings' `[daily]`, or raise if they are invalid then."""
+        options = with_daily_settings(self, settings.daily)
+        options.check()
+        return options
+
+    def check(self) -> None:
         from clwl_spark.routing.paths.verdicts import failing_verdicts
 
-        failing_verdicts(self.fail_on, "--fail-on")
+        if self.fail_on is not None:
+            failing_verdicts(self.fail_on, "--fail-on")
         for_tables = (self.as_of, self.valid_from, self.topology_map, self.ignore_columns)
         if not self.has_topology and any(for_tables):
             raise UsageError(
@@ -222,19 +231,25 @@ class DailyOptions(Options):
         if loading := self.loading():
             loading = replace(loading, time_zone=zones.of_input, lake_zone=zones.of_dates)
             records = Records(self.records, loading.reading(), self.frame, loading.feed_period())
-        gates = self.validating(outcomes=False).request()
+        validating = replace(
+            self.validating(outcomes=False),
+            feed=self.feed or "",
+            accepted=accepted,
+            lake_zone=zones.of_dates,
+        )
         return JobSettings(
             captures,
             records,
-            gates,
+            validating.request(),
             self.scope(zones.of_dates),
             self.hops,
             _report_writer(self.report) if self.report else None,
-            None if self.fail_on == _NEVER else Verdict(self.fail_on),
+            None if self.fail_on == _NEVER else Verdict(self.fail_on or Verdict.UNKNOWN),
             accepted,
             tables=self.table_options(),
             zones=zones,
             on_failure=self.on_failure,
+            read_intent=validating.read_intent,
         )
 
     def table_options(self) -> TableOptions:
@@ -306,7 +321,7 @@ class DailyOptions(Options):
         from clwl_spark.lakehouse.job.settings import Scope
         from clwl_spark.time_options import TimeSpan, is_age
 
-        if self.since == _CHANGED:
+        if self.since is None or self.since == _CHANGED:
             return Scope(includes_changes=True)
         if self.since == _ALL:
             return Scope()
@@ -319,7 +334,7 @@ class DailyOptions(Options):
         if self.since == _ALL:
             return TimeSpan()
         # What the job will change is not known yet. Usually it is the last day.
-        return TimeSpan.parse("1d" if self.since == _CHANGED else self.since, None)
+        return TimeSpan.parse("1d" if self.since in (None, _CHANGED) else self.since, None)
 
     def table_access(self) -> TableAccess:
         if self.hops == 0:
@@ -380,6 +395,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     yield from tolerated_lines(result.puts.tolerated)
     for folder in result.load.summary.empty_folders if result.load else ():
         yield f"No records in {folder}: it is empty or misspelled, so the verdict is without them."
+    yield from (f"Intent {change}" for change in result.intent_changes)
     yield from text.new_warning_lines(result.new_warnings)
     yield from text.choice_change_lines(result.choice_changes)
     period = result.puts.period
@@ -516,17 +532,23 @@ def main(common: Common, options: DailyOptions) -> int:
     The job exits with code 1 unless all of its messages are known to arrive and its gates pass. If
     a snapshot is quarantined, the job still routes, with the last valid one.
 
+    The lake keeps the assertions among --gates, and every later job checks them. The table `daily`
+    of the --config file can hold any of these options except --period.
+
     [bold]Examples[/bold]
 
     clwl daily --topology exports/ --records puts/ --lake build/lake
 
     clwl daily --records orders.csv --feed orders --period 2026-09-22 --lake build/lake
 
+    clwl daily --config pay.toml --period 2026-09-22
+
     clwl daily --records puts/ --lake build/lake --on-failure 'notify --team mq'
 
     clwl daily --records puts/ --lake build/lake --gates our/gates --report build/report
     """
     with collector_paused():
+        options = options.completed(load_settings(common))
         # This loads Great Expectations.
         from clwl_spark.lakehouse.daily import mark_reported, run_daily_job
         from clwl_spark.lakehouse.job.turn import taking_turn

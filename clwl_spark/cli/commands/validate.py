@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
+from zoneinfo import ZoneInfo
 
 from clwl_spark.cli.base import flags
 from clwl_spark.cli.base.options import TableAccess, TextParts, flag, switch
@@ -20,6 +21,7 @@ from clwl_spark.spark.collector import collector_paused
 if TYPE_CHECKING:
     from clwl_spark.cli.screen.streams import Screen
     from clwl_spark.lakehouse.context import Context
+    from clwl_spark.lakehouse.intent import IntentRows
     from clwl_spark.lakehouse.job.validate import GateRequest
     from clwl_spark.lakehouse.validate.gx_project import GxProject
     from clwl_spark.lakehouse.validate.results import ValidationReport
@@ -82,6 +84,10 @@ class ValidateOptions(flags.PeriodOptions):
         "and receives a summary as JSON on standard input.",
     )
     is_daily: bool = False
+    feed: str = ""
+    accepted: Sequence[str] = ()
+    lake_zone: ZoneInfo | None = None
+    """The daily job's feed and --accept, and the zone that its first night gives to the lake."""
     gx_context: Path | object = flag(
         "--gx-context DIR",
         "Folder of your Great Expectations project. Its store receives the result of every gate, "
@@ -157,24 +163,42 @@ class ValidateOptions(flags.PeriodOptions):
             write_page=None if self.html is None else partial(_write_page, self.html),
         )
 
+    def read_intent(self) -> Sequence[IntentRows]:
+        """Read the files of assertions among the user's gates, for the daily job to store."""
+        from clwl_spark.lakehouse.validate.suite_files import assertion_files
+
+        files = assertion_files(self.project.suites)
+        return job_tool("intent").rows_of_files(files) if files else ()
+
     def _with_intent(self, settings: ValidationSettings, period: Context) -> ValidationSettings:
-        """Add the assertions among the user's gates, and their standbys."""
+        """Add the assertions among the user's gates, or else the lake's, and their standbys."""
+        from clwl_spark.lakehouse.intent import stored_intents
+        from clwl_spark.lakehouse.summary.tolerance import read_tolerance
         from clwl_spark.lakehouse.validate.suite_files import assertion_files
 
         files = assertion_files(self.project.suites)
         puts = put_volumes(self.puts)
-        if files:
-            tool = job_tool("assertions")
-            gates = tool.AssertionGates(period, files, puts, is_daily=self.is_daily)
-            return replace(settings, assertions=gates, standbys=gates.standbys)
-        if puts:
-            raise UsageError(
-                "--put states the traffic for assertions. Pass their file with --gates"
-            )
-        if self.is_daily or self.outcomes:
+        if not (files or stored_intents(period.lake)):
+            if puts:
+                raise UsageError(
+                    "--put states the traffic for assertions. Pass their file with --gates"
+                )
             return settings
-        # The standbys are then those that the last job has declared.
-        return replace(settings, standbys=job_tool("standbys").declared_standbys(period.source))
+
+        tool = job_tool("intent")
+        # The daily job has stored its files by now, and checks those of the other jobs too.
+        intent = tool.read_intent(period.source, () if self.is_daily else files)
+        intent = replace(intent, zone=self.lake_zone or intent.zone)
+        gates = job_tool("assertions").AssertionGates(
+            period,
+            intent,
+            puts,
+            is_divided=self.is_daily or not (files or puts),
+            feed=self.feed,
+            accepted=self.accepted if self.is_daily else read_tolerance(period.lake).values,
+        )
+        standbys = tool.declared_standbys(None, intent.in_force(tool.present(period.source)))
+        return replace(settings, assertions=gates, standbys=standbys)
 
     def _gates_need_detail(self) -> bool:
         if not (self.gates or self.gx_context or self.gx_checkpoint):
@@ -257,7 +281,8 @@ def main(common: Common, options: ValidateOptions) -> int:
     Expectations expectations or SQL queries that return the failing rows. Results go to the
     gate_results and gate_failures tables. A gate with `quarantine: false` fails the command, but
     leaves the snapshot in use. So does an assertion, because --gates also takes the files of clwl
-    assert.
+    assert. Without such a file, the assertions that the lake keeps are checked. Only clwl daily
+    stores them.
 
     Exits with code 1 if a gate with severity error fails, or 2 if a gate cannot be evaluated.
 

@@ -38,6 +38,7 @@ class DailyResult:
         failures: the messages that do not arrive, by fault; the new ones first.
         unused_names: the values of --accept that have matched no queue manager and no failure.
         volume_learning: the senders with too few earlier days to show whether puts are missing.
+        intent_changes: how the lake's assertions and maintenance windows have changed.
     """
 
     ingest: IngestSummary | None
@@ -58,6 +59,7 @@ class DailyResult:
     failures: Sequence[Failure] = ()
     unused_names: Sequence[str] = ()
     volume_learning: Sequence[str] = ()
+    intent_changes: Sequence[str] = ()
 
     @property
     def validations(self) -> list[ValidationReport]:
@@ -115,6 +117,7 @@ class DailyResult:
             "new_warnings": [warning._asdict() for warning in self.new_warnings],
             "choice_changes": json_list(self.choice_changes),
             "volume_learning": list(self.volume_learning),
+            "intent_changes": list(self.intent_changes),
             "omits_changes": self.omits_changes,
             "report": self.report and str(self.report),
         }

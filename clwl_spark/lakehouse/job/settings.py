@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.intent import IntentRows
 from clwl_spark.lakehouse.job.ingest import Captures
 from clwl_spark.lakehouse.job.load import Records
 from clwl_spark.lakehouse.job.topology_tables import TableOptions
@@ -61,6 +62,7 @@ class JobSettings:
         on_failure: the command to run if the job fails.
         accept: the keys, names of puts and queue managers of --accept and its file.
         tables: how to read a configuration that comes as tables.
+        read_intent: reads the files of assertions among the gates.
     """
 
     captures: Captures | None
@@ -74,3 +76,4 @@ class JobSettings:
     tables: TableOptions = field(default_factory=TableOptions)
     zones: CallZones = field(default_factory=CallZones)
     on_failure: str | None = None
+    read_intent: Callable[[], Sequence[IntentRows]] = tuple

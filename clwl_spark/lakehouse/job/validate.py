@@ -20,7 +20,8 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.stored import refresh_doubts
 from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 from clwl_spark.lakehouse.validate.gx_project import GxProject
-from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.lakehouse.validate.results import GateScope, ValidationReport
+from clwl_spark.lakehouse.validate.suites import load_gates
 from clwl_spark.lakehouse.validate.validate import (
     ValidationSettings,
     validate_outcomes,
@@ -56,6 +57,15 @@ class GateRequest:
     with_unchecked: bool = False
     add_intent: Callable[[ValidationSettings, Context], ValidationSettings] | None = None
     write_page: Callable[[ValidationReport], None] | None = None
+
+
+def read_gate_files(request: GateRequest) -> None:
+    """Raise any error in the user's files of gates, whichever step would run them."""
+    if request.project.suites:
+        for scope in (GateScope.TOPOLOGY, GateScope.OUTCOMES):
+            suites = request.project.suites
+            gates = load_gates(scope, suites, is_daily=request.is_daily, runs_assertions=True)
+            ValidationSettings(project=request.project).with_checked_arguments(gates)
 
 
 def validate_new_snapshots(

@@ -55,7 +55,9 @@ class SuiteDocument:
     def has_assertions(self) -> bool:
         """Whether it is a file for `clwl assert`, and not a suite."""
         content = self.content
-        return isinstance(content, dict) and "assertions" in content and "suite" not in content
+        if not isinstance(content, dict) or "suite" in content:
+            return False
+        return "assertions" in content or "maintenance" in content
 
     def where(self, path: YamlPath) -> str:
         """Return `file:line` of the value at a YAML path, or of its nearest known parent."""

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
-from datetime import datetime
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.cli.base import flags
-from clwl_spark.cli.base.options import REQUIRED, Options, TableAccess, TextParts, flag
+from clwl_spark.cli.base.options import Options, TableAccess, TextParts, flag
 from clwl_spark.cli.base.runner import LakeOrFiles, execute
 from clwl_spark.cli.base.stated_puts import put_volumes, stated_puts
-from clwl_spark.errors import UsageError
+from clwl_spark.errors import UsageError, first_names
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
@@ -26,8 +26,8 @@ class AssertOptions(Options):
     paths: Sequence[Path] = flag(
         "PATH",
         "YAML files of assertions about routing, such as reachable(ORDERS from APP1), or folders "
-        "of such files.",
-        default=REQUIRED,
+        "of such files. Default: the assertions that the lake keeps.",
+        default=(),
         kind=list[Path],
     )
     junit: Path | None = flag(
@@ -37,33 +37,36 @@ class AssertOptions(Options):
     at: str | datetime | None = flags.snapshot_time()
     exit: str | None = flags.exit_function()
     puts: Sequence[str | PutVolume] = stated_puts()
-    assertions: Sequence[Assertion] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        from clwl_spark.tools.assertions.files import load_assertions
-
-        if not self.paths:
-            raise UsageError(
-                "no assertion files were specified. Pass a YAML file of assertions, or a folder "
-                "of them"
-            )
         put_volumes(self.puts)
-        object.__setattr__(self, "assertions", load_assertions(self.paths))
+        self.table_access()  # This reads the files, so that an error in them needs no session.
 
     def table_access(self) -> TableAccess:
         """Return the MQ configuration, and `messages` if an assertion needs the lake's traffic."""
-        from clwl_spark.tools.assertions.model import is_about_traffic
+        from clwl_spark.tools.assertions.intent import read_assertions
 
-        needs_traffic = any(is_about_traffic(each.statement.fact) for each in self.assertions)
+        needs_traffic = _needs_traffic(read_assertions(self.paths)) or not self.paths
         return replace(super().table_access(), scans_messages=needs_traffic and not self.puts)
+
+
+def _needs_traffic(assertions: Iterable[Assertion]) -> bool:
+    from clwl_spark.tools.assertions.model import is_about_traffic
+
+    return any(is_about_traffic(each.statement.fact) for each in assertions)
 
 
 @dataclass(frozen=True, slots=True)
 class AssertResult:
-    """The verdicts, with the snapshot that they apply to."""
+    """The verdicts, with the snapshot that they apply to.
+
+    Attributes:
+        skipped: the assertions of another time, and those that a maintenance window excuses.
+    """
 
     snapshot_id: str
     report: AssertionReport
+    skipped: Sequence[Assertion] = ()
 
     @property
     def failed(self) -> bool:
@@ -77,7 +80,8 @@ class AssertResult:
 
     def to_json(self) -> dict[str, Any]:
         """Return the snapshot's name and each assertion's verdict, for `clwl assert --json`."""
-        return {"snapshot_id": self.snapshot_id, **self.report.to_json()}
+        skipped = [assertion.name for assertion in self.skipped]
+        return {"snapshot_id": self.snapshot_id, **self.report.to_json(), "skipped": skipped}
 
 
 def run(context: Context, options: AssertOptions) -> AssertResult:
@@ -85,24 +89,43 @@ def run(context: Context, options: AssertOptions) -> AssertResult:
     from clwl_spark.cli.screen.output_files import write_output_file
     from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.network import open_network
+    from clwl_spark.time_options import optional_time
+    from clwl_spark.tools.assertions.intent import read_intent
+    from clwl_spark.tools.assertions.intent_checks.maintenance import due_at, last_instant
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
     from clwl_spark.tools.assertions.results import junit_xml
 
     snapshot_id = context.snapshot(options.snapshot, options.at)
+    intent = read_intent(context.source, options.paths)
+    if not intent.assertions:
+        raise UsageError(
+            "there are no assertions to check. Pass a YAML file that has some, or state them to a "
+            "lake with `clwl daily --gates FILE`"
+        )
     paths = Paths(open_network(context.source, snapshot_id), context.rule_set())
-    total = len(options.assertions)
+    at = optional_time("--at", options.at)
+    if options.snapshot:
+        at = last_instant(context.source, snapshot_id)
+    # A window excuses what was, but not a configuration that is meant to stay.
+    now = datetime.now(UTC)
+    assertions = due_at(intent, at, paths.network.snapshot) if at else intent.in_force(now)
+    if not intent.in_force(at or now):
+        raise UsageError(
+            f"no assertion applies at {(at or now).astimezone(intent.zone):%Y-%m-%d %H:%M %Z}. "
+            "Check their since and until, or choose another time with --at"
+        )
+    total = len(assertions)
     context.progress("assertions", 0, total)
-    report = check_assertions(
-        options.assertions, paths, context=context, puts=put_volumes(options.puts)
-    )
-    if options.table_access().scans_messages:
+    report = check_assertions(assertions, paths, context=context, puts=put_volumes(options.puts))
+    if _needs_traffic(assertions) and not options.puts:
         from clwl_spark.tools.assertions.intent_checks.real_handles import with_real_handles
 
         report = with_real_handles(report, paths, context)
     context.progress("assertions", total, total)
     if options.junit is not None:
         write_output_file(options.junit, junit_xml(report), "--junit")
-    return AssertResult(snapshot_id, report)
+    skipped = [assertion for assertion in intent.assertions if assertion not in assertions]
+    return AssertResult(snapshot_id, report, skipped)
 
 
 def show(context: Context, options: AssertOptions, result: AssertResult) -> TextParts:
@@ -111,7 +134,11 @@ def show(context: Context, options: AssertOptions, result: AssertResult) -> Text
 
     yield assertions_table(result.report)
     yield f"Checked on snapshot {result.snapshot_id}."
-    if options.table_access().scans_messages and context.source.exists(MESSAGES.name):
+    if result.skipped:
+        names = first_names([assertion.name for assertion in result.skipped])
+        yield f"Not checked, because of their dates or a maintenance window: {names}."
+    has_traffic = _needs_traffic(each.assertion for each in result.report.results)
+    if has_traffic and not options.puts and context.source.exists(MESSAGES.name):
         yield "All puts were routed as if it had always applied. `host_load` has the real load."
     yield from explain_failed_assertions(result.report)
 
@@ -135,11 +162,16 @@ def main(common: LakeOrFiles, options: AssertOptions) -> int:
 
     An assertion without `from` is about the lake's messages, or about the puts of --put.
 
+    Without a file, it checks the assertions that daily jobs have stored in the lake. One with
+    dates is checked if it applies now, or at the time of --at or --snapshot.
+
     Exits with code 1 if an assertion fails, or 2 if one refers to something that does not exist.
 
     [bold]Examples[/bold]
 
     clwl assert facts.yml --lake build/lake
+
+    clwl assert --lake build/lake --put APP1:ORDERS=4000
 
     clwl assert facts/ --lake build/lake --snapshot tuesday --junit build/facts.xml
     """

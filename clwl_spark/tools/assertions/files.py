@@ -3,13 +3,16 @@
 All scalars are read as strings, so a name such as `2085` or `off` keeps its spelling.
 """
 
+import re
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
-from typing import Annotated, Any, Final, NamedTuple
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import yaml
-from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
+from pydantic import BeforeValidator, StringConstraints, TypeAdapter, ValidationError
 from pydantic_core import ErrorDetails
 
 from clwl_spark.errors import InputError, did_you_mean
@@ -17,7 +20,14 @@ from clwl_spark.mq.text.cleaning import straighten_names
 from clwl_spark.mq.text.parsers import YamlError, load_yaml
 from clwl_spark.mq.text.small_files import read_small_text
 from clwl_spark.rows import without_nulls
-from clwl_spark.tools.assertions.model import Assertion, Statement, statement_text
+from clwl_spark.tools.assertions.model import (
+    Assertion,
+    FrozenModel,
+    MaintenanceWindow,
+    ObjectName,
+    Statement,
+    statement_text,
+)
 from clwl_spark.tools.assertions.parse import FactError, parse_statement
 
 YamlPath = tuple[str | int, ...]
@@ -146,6 +156,16 @@ def _source_index(text: str, node: yaml.ScalarNode, offset: int) -> int:
 
 _SUFFIXES: Final = (".yml", ".yaml")
 _LIST: Final = "assertions"
+_WINDOWS: Final = "maintenance"
+_NAME: Final = "name"
+_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d)?(Z|[+-]\d\d:?\d\d)?)?")
+_A_TIME: Final = "a date such as 2027-03-01, or a time such as 2027-03-01 02:00"
+_EXPECTED: Final = {
+    "since": _A_TIME,
+    "until": _A_TIME,
+    "severity": "error or warn",
+    "qmgr": "the name of one queue manager",
+}
 _HINT: Final = f"`{_LIST}:` followed by a list of facts, such as `- reachable(ORDERS from APP1)`"
 
 _Text = Annotated[str, StringConstraints(strip_whitespace=True, min_length=1)]
@@ -160,21 +180,49 @@ class AssertionFilesError(InputError):
         super().__init__(head + "\n".join(map(str, problems)))
 
 
-class _ItemFields(BaseModel):
-    """The keys of one list item. A plain string is short for its `fact`."""
+def _parse_time(text: object) -> datetime:
+    if not (isinstance(text, str) and _TIME.fullmatch(text)):
+        raise ValueError(text)
+    return datetime.fromisoformat(text)
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+
+_Time = Annotated[datetime, BeforeValidator(_parse_time)]
+
+
+class _ItemFields(FrozenModel):
+    """The keys of one assertion. A plain string is short for its `fact`."""
 
     fact: _Text
     name: _Text | None = None
     why: str = ""
+    severity: Literal["error", "warn"] = "error"
+    since: _Time | None = None
+    until: _Time | None = None
 
 
-def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
-    """Read the assertions in files, or in folders of `*.yml` and `*.yaml` files, in order.
+class _WindowFields(FrozenModel):
+    """The keys of one maintenance window. It needs an end, or it would excuse for ever."""
+
+    qmgr: ObjectName
+    since: _Time
+    until: _Time
+    why: str = ""
+
+
+class AssertionFile(NamedTuple):
+    """The content of one file. `name` is the value of that key; None if the file has none."""
+
+    path: Path
+    name: str | None = None
+    assertions: tuple[Assertion, ...] = ()
+    windows: tuple[MaintenanceWindow, ...] = ()
+
+
+def load_files(paths: Sequence[Path]) -> list[AssertionFile]:
+    """Read files of assertions, or folders of `*.yml` and `*.yaml` files, in order.
 
     Raises:
-        AssertionFilesError: a file is unreadable, empty or invalid, or repeats a name.
+        AssertionFilesError: a file is unreadable, empty or invalid, or repeats an assertion.
     """
     files: list[Path] = []
     for path in paths:
@@ -183,7 +231,7 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
         files += sorted(file for file in inside if file.suffix.lower() in _SUFFIXES) or [path]
 
     problems: list[FileProblem] = []
-    assertions: list[Assertion] = []
+    contents = []
     for path in dict.fromkeys(files):
         try:
             text = read_small_text(path)
@@ -191,53 +239,67 @@ def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
             problem = f"cannot be read: {error.strerror}. Specify a YAML file or a folder of them"
             problems.append(FileProblem(str(path), LineColumn(1, 1), problem))
         else:
-            assertions += _read_assertions(parse_yaml_file(text, str(path)), problems)
+            contents.append(_read_file(parse_yaml_file(text, str(path)), problems))
     if problems:
         raise AssertionFilesError(problems)
-    return tuple(assertions)
+    return contents
 
 
-def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> list[Assertion]:
-    """Return a file's valid assertions, and append its errors to `problems`."""
+def load_assertions(paths: Sequence[Path]) -> tuple[Assertion, ...]:
+    """Return the assertions of `load_files`, whatever their dates."""
+    return tuple(assertion for file in load_files(paths) for assertion in file.assertions)
+
+
+def _read_file(file: YamlFile, problems: list[FileProblem]) -> AssertionFile:
+    """Return a file's valid content, and append its errors to `problems`."""
     problems += file.problems
-    if file.content is None:
-        if not file.problems:
-            problems.append(
-                FileProblem(file.name, LineColumn(1, 1), f"the file is empty. Add {_HINT}")
-            )
-        return []
-    items = enumerate(_read_items(file, problems))
+    content = file.content
+    if not isinstance(content, dict):
+        if content is not None:
+            problems.append(file.problem((), f"expected {_HINT}"))
+        elif not file.problems:
+            problems.append(file.problem((), f"the file is empty. Add {_HINT}"))
+        return AssertionFile(Path(file.name))
+
+    known = (_LIST, _WINDOWS, _NAME)
+    for key in content:
+        if key not in known:
+            message = f"unknown key {key!r}: {did_you_mean(str(key), known)}"
+            problems.append(file.problem((str(key), ""), message))
+    if content.keys() <= {_NAME}:
+        problems.append(file.problem((), f"expected {_HINT}"))
+    name = None
+    with suppress(ValidationError):
+        name = TypeAdapter[str](_Text).validate_python(content.get(_NAME))
+    if _NAME in content and name is None:
+        problems.append(file.problem((_NAME,), f"{_NAME}: expected a non-empty string"))
+    assertions = _read_assertions(file, problems)
+    return AssertionFile(Path(file.name), name, assertions, _read_windows(file, problems))
+
+
+def _read_list(file: YamlFile, key: str, hint: str, problems: list[FileProblem]) -> list[Any]:
+    items = file.content.get(key, [])
+    if isinstance(items, list):
+        return items
+    # A file that is cut off after its key must not withdraw anything. That takes `[]`.
+    problems.append(file.problem((key,), f"expected {hint}"))
+    return []
+
+
+def _read_assertions(file: YamlFile, problems: list[FileProblem]) -> tuple[Assertion, ...]:
+    items = enumerate(_read_list(file, _LIST, _HINT, problems))
     by_index = without_nulls({at: _read_assertion(file, at, item, problems) for at, item in items})
 
-    first: dict[str, Assertion] = {}
+    first: dict[tuple[str, datetime | None, datetime | None], Assertion] = {}
     for index, assertion in by_index.items():
-        other = first.setdefault(assertion.name, assertion)
+        other = first.setdefault((assertion.name, assertion.since, assertion.until), assertion)
         if other is not assertion:
             message = (
                 f"duplicate assertion {assertion.name!r} (first on line {other.line}). "
                 "Remove it or give it a different `name`"
             )
             problems.append(file.problem((_LIST, index), message))
-    return list(by_index.values())
-
-
-def _read_items(file: YamlFile, problems: list[FileProblem]) -> list[Any]:
-    """Return the list under a YAML file's key `assertions`, and append errors to `problems`."""
-    content = file.content
-    if not isinstance(content, dict):
-        problems.append(file.problem((), f"expected {_HINT}"))
-        return []
-    for key in content:
-        if key != _LIST:
-            message = f"unknown key {key!r}: {did_you_mean(str(key), [_LIST])}"
-            problems.append(file.problem((str(key), ""), message))
-    items = content.get(_LIST, [])
-    if isinstance(items, list) and items:
-        return items
-    # If the file has only other keys, those have been reported above.
-    if _LIST in content or len(content) == 0:
-        problems.append(file.problem((_LIST,), f"expected {_HINT}"))
-    return []
+    return tuple(by_index.values())
 
 
 def _read_assertion(
@@ -257,13 +319,47 @@ def _read_assertion(
         statement = _read_statement(file, path, item, problems)
     if fields is None or statement is None:
         return None
+    problems += _period_problems(file, path, fields.since, fields.until)
     return Assertion(
         name=fields.name or statement_text(statement),
         statement=statement,
         why=fields.why,
         file=file.name,
         line=file.spot(path).line,
+        severity=fields.severity,
+        since=fields.since,
+        until=fields.until,
     )
+
+
+def _read_windows(file: YamlFile, problems: list[FileProblem]) -> tuple[MaintenanceWindow, ...]:
+    hint = f"`{_WINDOWS}:` followed by a list of windows, each with `qmgr`, `since` and `until`"
+    windows = []
+    for at, item in enumerate(_read_list(file, _WINDOWS, hint, problems)):
+        path: YamlPath = (_WINDOWS, at)
+        if not isinstance(item, dict):
+            problems.append(file.problem(path, f"expected {hint}"))
+            continue
+        try:
+            fields = _WindowFields.model_validate(item)
+        except ValidationError as error:
+            problems += [_validation_problem(file, path, details) for details in error.errors()]
+            continue
+        problems += _period_problems(file, path, fields.since, fields.until)
+        windows.append(MaintenanceWindow(**dict(fields), file=file.name, line=file.spot(path).line))
+    return tuple(windows)
+
+
+def _period_problems(
+    file: YamlFile, item: YamlPath, since: datetime | None, until: datetime | None
+) -> Iterator[FileProblem]:
+    if since is None or until is None:
+        return
+    if (since.tzinfo is None) != (until.tzinfo is None):
+        yield file.problem((*item, "until"), "give both since and until an offset, or neither")
+    elif until <= since:
+        message = "until is not later than since. For one whole day, until is the next day"
+        yield file.problem((*item, "until"), message)
 
 
 def _read_statement(
@@ -284,14 +380,15 @@ def _read_statement(
 
 
 def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> FileProblem:
-    """Convert a pydantic error about a YAML assertion to a message with its line and column.
+    """Convert a pydantic error about a list item to a message with its line and column.
 
     `item` is the path of the list item, and the error's `loc` continues it.
     """
     path: YamlPath = (*item, *error["loc"])
     key = str(path[-1])
     if error["type"] == "extra_forbidden":
-        message = f"unknown key {key!r}: {did_you_mean(key, _ItemFields.model_fields)}"
+        known = (_ItemFields if item[0] == _LIST else _WindowFields).model_fields
+        message = f"unknown key {key!r}: {did_you_mean(key, known)}"
         # A key with a parenthesis is really the start of an assertion.
         if "(" in key:
             message = (
@@ -302,9 +399,9 @@ def _validation_problem(file: YamlFile, item: YamlPath, error: ErrorDetails) -> 
     if error["type"] == "missing":
         return file.problem(item, f"required key {key!r} is missing")
     if error["loc"]:
-        return file.problem(path, f"{key}: expected a non-empty string")
+        return file.problem(path, f"{key}: expected {_EXPECTED.get(key, 'a non-empty string')}")
     message = (
         "this entry is not an assertion. Write one such as `- reachable(ORDERS from APP1)`, or a "
-        "mapping with the key `fact` and optionally `name` and `why`"
+        "mapping with the key `fact` and optionally `name`, `why`, `severity`, `since` and `until`"
     )
     return file.problem(item, message)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from fractions import Fraction
@@ -365,10 +366,36 @@ class Statement(FrozenModel):
 
 
 class Assertion(FrozenModel):
-    """A statement with its name, its purpose and its location. The default name is its text."""
+    """A statement with its name, its purpose and its location. The default name is its text.
+
+    Attributes:
+        since, until: when it applies, without `until` itself. A time without an offset is on the
+            clocks of the lake's zone.
+        feed: that of the job which has stored it; blank if that had none, or it is not stored.
+    """
 
     name: str
     statement: Statement
+    why: str = ""
+    file: str = ""
+    line: int = 1
+    severity: Literal["error", "warn"] = "error"
+    since: datetime | None = None
+    until: datetime | None = None
+    feed: str = ""
+
+    @property
+    def is_warning(self) -> bool:
+        """Whether a breach is only shown and stored, and fails nothing."""
+        return self.severity == "warn"
+
+
+class MaintenanceWindow(FrozenModel):
+    """A time in which a queue manager is out of service, as planned. Its times are as above."""
+
+    qmgr: ObjectName
+    since: datetime
+    until: datetime
     why: str = ""
     file: str = ""
     line: int = 1
@@ -381,6 +408,16 @@ KEYWORDS: Final = frozenset(
 """Names that must be quoted, in any letter case."""
 
 _BARE: Final = re.compile(r"[A-Za-z0-9._/%*]+")
+_SIGNS_IN_KEYS: Final = {
+    "queue manager ": "qmgr ",
+    "<=": "at most",
+    ">=": "at least",
+    "!=": "is not",
+    "<": "below",
+    ">": "above",
+    "=": "is",
+    "*": "~",
+}
 
 
 def statement_text(statement: Statement) -> str:
@@ -395,6 +432,16 @@ def statement_text(statement: Statement) -> str:
     if conditions:
         text += " when " + " and ".join(conditions)
     return text
+
+
+def key_words(text: str) -> str:
+    """Spell an assertion, or what was found, in characters that need no quotes or escapes."""
+    # An MQ name can have a percent sign too, but not at the end of a number.
+    text = re.sub(r"(?<![\w./])([0-9.]+)%(?![\w/%])", r"\1pct", text)
+    text = re.sub(r"(?<=[0-9]),(?=[0-9]{3})", "", text)
+    for sign, words in _SIGNS_IN_KEYS.items():
+        text = text.replace(sign, words)
+    return "-".join(re.findall(r"[\w./%~]+", text))
 
 
 def case_text(case: CaseClauses) -> str:

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterable, Sequence
 from functools import cache
-from math import prod
 from typing import Any, Final, Literal, cast
 
 from lark import Lark, Token, Transformer
@@ -24,6 +23,8 @@ _CHANNEL: Final = TypeAdapter[str](model.ChannelName)
 _PATTERN: Final = TypeAdapter[str](model.NamePattern)
 _TOPIC: Final = TypeAdapter[str](model.TopicString)
 _FIGURE: Final = TypeAdapter[str](model.ShareFigure)
+_FACTOR_DIGITS: Final = 6
+"""The digits that the grammar allows on each side of a factor's point."""
 _CHARACTERS: Final = "characters (letters, digits, '.', '_', '/' and '%')"
 
 
@@ -51,11 +52,18 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         if negation and isinstance(fact, model.StandbyFact | model.LoadFact):
             raise OutOfRangeError(negation, f"{fact.kind}(...) without `not`")
         conditions = conditions or ()
+        # Only a clause `traffic times` is still a token.
+        factor = 1.0
+        for token in (part for part in conditions if isinstance(part, Token)):
+            factor = round(factor * float(token), _FACTOR_DIGITS)
+            if not 0 < factor < 10**_FACTOR_DIGITS:
+                expected = f"factors whose product is above 0 and below {10**_FACTOR_DIGITS:,}"
+                raise OutOfRangeError(token, expected)
         return model.Statement(
             fact=fact,
             is_negated=is_negated,
-            conditions=tuple(part for part in conditions if not isinstance(part, float)),
-            traffic_factor=prod(part for part in conditions if isinstance(part, float)),
+            conditions=tuple(part for part in conditions if not isinstance(part, Token)),
+            traffic_factor=factor,
         )
 
     def share(self, parts: Sequence[Any]) -> ParsedFact:
@@ -93,11 +101,11 @@ class StatementBuilder(Transformer[Token, model.Statement]):
         channel, to, on = parts
         return {"channel": channel, "host": to, "sender": on}
 
-    def traffic_times(self, parts: Sequence[Any]) -> float:
-        factor = float(parts[0])
-        if not factor:
-            raise OutOfRangeError(parts[0], "a factor above 0")
-        return factor
+    def traffic_times(self, parts: Sequence[Any]) -> Token:
+        token: Token = parts[0]
+        if not float(token):
+            raise OutOfRangeError(token, "a factor above 0")
+        return token
 
     def destinations(self, parts: Sequence[Any]) -> ParsedFact:
         request, sign, count = parts
@@ -303,6 +311,10 @@ _TERMINAL_LABELS: Final = {
 """How errors describe the terminals whose own names would be unclear."""
 
 _WORD: Final = re.compile(r"[A-Za-z0-9._/%*]+|'(?:[^']|'')*'|.", re.DOTALL)
+_HALF_A_KEYWORD: Final = re.compile(
+    r"(per|traffic|goes|reply|queue)\s+[A-Za-z0-9._/%*]+", re.IGNORECASE
+)
+"""The first word of a keyword that has two, and the word that is in place of the second."""
 
 
 class FactError(InputError):
@@ -310,7 +322,7 @@ class FactError(InputError):
 
     def __init__(self, text: str, offset: int, expected: str) -> None:
         self.offset = offset
-        match = _WORD.match(text.rstrip(), offset)
+        match = _HALF_A_KEYWORD.match(text, offset) or _WORD.match(text.rstrip(), offset)
         actual = repr(match.group()) if match else "the end"
         super().__init__(
             f"expected {expected}, found {actual}; for example: {_example_for(text[:offset])}"

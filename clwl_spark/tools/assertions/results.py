@@ -80,6 +80,15 @@ class AssertionResult:
     lacks_traffic: bool = False
 
     @property
+    def fails(self) -> bool:
+        """Whether it has not passed, and is more than a warning."""
+        return self.verdict != AssertionVerdict.PASSED and not self.assertion.is_warning
+
+    @property
+    def warns(self) -> bool:
+        return self.verdict != AssertionVerdict.PASSED and self.assertion.is_warning
+
+    @property
     def said(self) -> str:
         """The assertion's result in one line: its error, or the value under its worst outage."""
         if self.worst is None:
@@ -108,6 +117,7 @@ class AssertionResult:
             "why": self.assertion.why,
             "file": self.assertion.file,
             "line": self.assertion.line,
+            "severity": self.assertion.severity,
             "verdict": self.verdict.value,
             "said": self.said,
             "cases": self.cases,
@@ -124,7 +134,12 @@ class AssertionReport:
     seconds: float = 0.0
 
     def having(self, *verdicts: AssertionVerdict) -> list[AssertionResult]:
-        return [result for result in self.results if result.verdict in verdicts]
+        """Return the results with these verdicts, except for the `warnings`."""
+        return [each for each in self.results if each.verdict in verdicts and not each.warns]
+
+    @property
+    def warnings(self) -> list[AssertionResult]:
+        return [result for result in self.results if result.warns]
 
     @property
     def failed(self) -> bool:
@@ -165,6 +180,7 @@ class AssertionReport:
             "failed": len(self.having(*_NOT_PASSED)),
             "unknown": len(self.having(AssertionVerdict.UNKNOWN)),
             "errors": len(self.having(AssertionVerdict.ERROR)),
+            "warnings": len(self.warnings),
             "results": json_list(self.results),
         }
 
@@ -200,12 +216,12 @@ def _junit_totals(results: Sequence[AssertionResult], each: float) -> dict[str, 
 
     `each` is the time of one assertion, in seconds.
     """
-    verdicts = [result.verdict for result in results]
+    verdicts = [result.verdict for result in results if result.fails]
     return {
-        "tests": str(len(verdicts)),
+        "tests": str(len(results)),
         "failures": str(sum(map(verdicts.count, _NOT_PASSED))),
         "errors": str(verdicts.count(AssertionVerdict.ERROR)),
-        "time": f"{each * len(verdicts):.3f}",
+        "time": f"{each * len(results):.3f}",
     }
 
 
@@ -223,7 +239,10 @@ def _add_testcase(suite: ET.Element, result: AssertionResult, seconds: float) ->
         return
     is_error = result.verdict == AssertionVerdict.ERROR
     tag, kind = ("error", "error") if is_error else ("failure", "assertion")
-    element = ET.SubElement(case, tag, {"message": _xml_safe(result.said), "type": kind})
+    if result.warns:
+        element = ET.SubElement(case, "system-out")
+    else:
+        element = ET.SubElement(case, tag, {"message": _xml_safe(result.said), "type": kind})
     lines = [
         f"{assertion.file}:{assertion.line}",
         f"expected:  {statement_text(assertion.statement)}",

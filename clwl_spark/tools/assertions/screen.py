@@ -31,14 +31,13 @@ def assertions_headline(report: AssertionReport) -> str:
         results = report.having(verdict)
         if results:
             clauses.append(f"{len(results)} {label}")
+    if report.warnings:
+        clauses.append(counted(len(report.warnings), "warning"))
     return ", ".join(clauses)
 
 
 def assertions_table(report: AssertionReport) -> Listing:
-    rows = [
-        (Text(result.verdict.value, _STYLES[result.verdict]), _assertion_text(result), result.said)
-        for result in report.results
-    ]
+    rows = [(_label(result), _assertion_text(result), result.said) for result in report.results]
     return Listing(("verdict", "assertion", "found"), rows, title=assertions_headline(report))
 
 
@@ -49,9 +48,8 @@ def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
         if result.verdict == AssertionVerdict.PASSED:
             continue
         assertion = result.assertion
-        verdict = (result.verdict.value, _STYLES[result.verdict])
         location = f" {assertion.file}:{assertion.line}: "
-        parts.append(Text.assemble("\n", verdict, location, (assertion.name, "bold")))
+        parts.append(Text.assemble("\n", _label(result), location, (assertion.name, "bold")))
         if assertion.why:
             parts.append(Text(f"  Why: {assertion.why}"))
         listed, more = result.case_lines(_MAX_CASES)
@@ -60,7 +58,21 @@ def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
             parts.append(
                 Text(f"  and {counted(more, 'more case')} (use --json to list all)", "dim")
             )
+        fact = assertion.statement.fact
+        if fact.kind == "load" and result.verdict != AssertionVerdict.ERROR:
+            queue = fact.queue if fact.queue and "*" not in fact.queue else "QUEUE"
+            parts.append(Text(f"  {advice_for(queue)}"))
     return parts
+
+
+def advice_for(queue: str) -> str:
+    return f"Run `clwl advise --object {queue}` to find weights that keep the limit."
+
+
+def _label(result: AssertionResult) -> Text:
+    if result.warns:
+        return Text("WARNING", "yellow")
+    return Text(result.verdict.value, _STYLES[result.verdict])
 
 
 def _assertion_text(result: AssertionResult) -> str:

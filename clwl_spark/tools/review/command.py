@@ -65,7 +65,8 @@ class ReviewOptions(flags.PeriodOptions):
     allow_unknown: bool = switch("--allow-unknown", "Exit with code 0 if the verdict is unknown.")
     assertions: Sequence[Path] = flag(
         "--assertions PATH",
-        "YAML file or folder of assertions, as for clwl assert. May be repeated.",
+        "YAML file or folder of assertions, as for clwl assert. May be repeated. Default: the "
+        "assertions that the lake keeps.",
         default=(),
         kind=list[Path],
     )
@@ -101,8 +102,7 @@ class ReviewOptions(flags.PeriodOptions):
                 "specify the change in exactly one way: BEFORE AFTER, or BEFORE --script PATH, or "
                 "FOLDER --base REVISION"
             )
-        if put_volumes(self.puts) and not self.assertions:
-            raise UsageError("--put states the traffic for assertions. Add --assertions FILE")
+        put_volumes(self.puts)
         for path in filter(None, (self.before, self.after, *self.script)):
             if self.back_out and self.back_out.resolve().is_relative_to(Path(str(path)).resolve()):
                 raise UsageError(
@@ -126,7 +126,7 @@ def run(context: Context, options: ReviewOptions) -> Review:
     """Check whether an MQSC change stops or diverts messages; write any back-out or JUnit file."""
     from clwl_spark.cli.screen.output_files import write_output_file
     from clwl_spark.routing.paths.acceptance import read_accept_patterns
-    from clwl_spark.tools.assertions.intent import read_assertions
+    from clwl_spark.tools.assertions.intent import assertions_in_force
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
     from clwl_spark.tools.diagnose.traffic import recorded_puts
     from clwl_spark.tools.review.inputs import ReviewInputs, review_inputs
@@ -141,7 +141,9 @@ def run(context: Context, options: ReviewOptions) -> Review:
         )
     # The change is to today's definitions, whichever period supplies the messages.
     period = context.during(options.span_in(context.zone))
-    assertions = read_assertions(options.assertions)
+    assertions = assertions_in_force(context.for_all_time().source, files=options.assertions)
+    if options.puts and not (assertions or options.assertions):
+        raise UsageError("--put states the traffic for assertions. Add --assertions FILE")
     sources = [period]
     if options.traffic:
         from clwl_spark.tools.review.recorded_traffic import read_recorded_traffic

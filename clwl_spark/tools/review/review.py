@@ -27,7 +27,7 @@ from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.assertions.model import is_about_traffic
+from clwl_spark.tools.assertions.model import is_about_traffic, key_words
 from clwl_spark.tools.assertions.results import AssertionReport, AssertionResult, AssertionVerdict
 from clwl_spark.tools.review.acceptance import Acceptance, Concern, named
 from clwl_spark.tools.review.back_out import build_back_out
@@ -474,7 +474,7 @@ def _failing_assertions(effect: Effect, check: _AssertionCheck) -> Iterator[Find
     """Yield a finding for each assertion that fails after the change. An old failure is no harm."""
     before = effect.before.network.snapshot
     after = check(effect.after, before)
-    if not (after.failed or after.broken):
+    if not (after.failed or after.broken or after.warnings):
         return
     for old, new in zip(check(effect.before, before).results, after.results, strict=True):
         if new.verdict == AssertionVerdict.PASSED:
@@ -484,14 +484,16 @@ def _failing_assertions(effect: Effect, check: _AssertionCheck) -> Iterator[Find
             # No path changes, even in a failure, so any traffic gives the same loads as before.
             verdict, state = Verdict.OK, "is not affected by the change, and was not evaluated"
         rule = new.assertion
+        if rule.is_warning:
+            verdict, state = Verdict.OK, f"(a warning) {state}"
         cause = Cause("", rule.name, rule.file, rule.line)
         yield change_finding(
             Kind.ASSERTION,
             verdict,
             f"assertion {rule.name} {state}: {new.said}",
             [cause],
-            about=("", rule.name),
-            value=new.said,
+            about=("", key_words(rule.name)),
+            value=key_words(new.said).replace("-", " "),
         )
 
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from clwl_spark.routing.paths.put_volume import PutVolume
     from clwl_spark.snapshots.snapshot import Snapshot
     from clwl_spark.tools.assertions.intent import LoadLimit
+    from clwl_spark.tools.assertions.model import Assertion
     from clwl_spark.tools.assertions.results import AssertionReport
     from clwl_spark.tools.shared.loads.traffic import HourlyPuts
     from clwl_spark.tools.what_if.grid_chart import GridChart
@@ -77,8 +78,8 @@ class WhatIfOptions(flags.ReplayOptions):
     )
     assertions: Sequence[Path] = flag(
         "--assertions PATH",
-        "YAML file or folder of assertions, as for clwl assert. May be repeated. Without it, "
-        "--sweep uses the limits that the last job or validation has stored.",
+        "YAML file or folder of assertions, as for clwl assert. May be repeated. Default: the "
+        "assertions that the lake keeps.",
         default=(),
         kind=list[Path],
     )
@@ -198,22 +199,30 @@ class WhatIfOptions(flags.ReplayOptions):
         return replace(super().table_access(), reads=reads)
 
 
+def _assertions(context: Context, options: WhatIfOptions) -> Sequence[Assertion]:
+    """Return those of --assertions, or else the lake's, that apply at the simulated time."""
+    from clwl_spark.time_options import optional_time
+    from clwl_spark.tools.assertions.intent import assertions_in_force
+
+    at = optional_time("--at", options.at)
+    return assertions_in_force(context.source, at, options.assertions)
+
+
 def _assertion_check(
     context: Context, options: WhatIfOptions
 ) -> Callable[[Paths, Snapshot], AssertionReport] | None:
-    """Return a function that checks the files of --assertions against a topology, if any."""
-    if not options.assertions:
+    """Return a function that checks the user's assertions against a topology, if any."""
+    assertions = _assertions(context, options)
+    if not assertions:
         return None
-    from clwl_spark.tools.assertions.intent import read_assertions
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
 
-    assertions = read_assertions(options.assertions)
     return partial(check_assertions, assertions, context=context, puts=options.put_volumes())
 
 
-def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
-    """Return the exit code of `clwl assert`, or 0 without assertions."""
-    return result.assertions.exit_code if result.assertions else 0
+def _exit_code(options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
+    """Return the exit code of `clwl assert` for the files of --assertions, or else 0."""
+    return result.assertions.exit_code if result.assertions and options.assertions else 0
 
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
@@ -275,7 +284,7 @@ def _sweep_inputs(
 ) -> tuple[Paths, HourlyPuts | None, list[OutageKind], list[LoadLimit]]:
     from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.network import open_network
-    from clwl_spark.tools.assertions.intent import declared_limits, read_assertions
+    from clwl_spark.tools.assertions.intent import declared_limits
     from clwl_spark.tools.shared.loads.traffic import hourly_puts
     from clwl_spark.tools.what_if.sweep import SWEPT_KINDS
 
@@ -285,11 +294,11 @@ def _sweep_inputs(
             hint = did_you_mean(target, list(map(str, SweepTarget)))
             raise UsageError(f"unknown --sweep {target!r}: {hint}")
         kinds += SWEPT_KINDS[SweepTarget(target)]
-    given = read_assertions(options.assertions)
+    limits = declared_limits(None, _assertions(context, options))
     network = open_network(context.lake, context.snapshot(options.snapshot, options.at))
     paths = Paths(network, context.rule_set())
     traffic = hourly_puts(context.lake, paths, options.put_volumes(), context.settings.null_open_id)
-    return paths, traffic, kinds, declared_limits(context.source, given)
+    return paths, traffic, kinds, limits
 
 
 def _show_sweep(_context: Context, options: WhatIfOptions, result: SweepResult) -> TextParts:
@@ -307,8 +316,9 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     add AMQSCLM if that sample switches the queue's CLWLPRTY. The lake is not changed.
 
     The answer starts with a verdict: ok, harm or unknown. The exit code is 0 for all three, unless
-    one of the --assertions fails (1) or cannot be evaluated (2). Without --put or loaded messages,
-    every put that the change can affect is tested.
+    one of the --assertions fails (1) or cannot be evaluated (2). The assertions that a lake
+    keeps count in the verdict too. Without --put or loaded messages, every put that the change can
+    affect is tested.
 
     With --method history, the period is replayed with its outages, to show whether a fix would
     have helped. Add --start and --end to rehearse an outage, and see when transmission queues fill.

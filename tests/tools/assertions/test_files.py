@@ -75,6 +75,7 @@ def test_what_is_wrong_in_a_fact_is_told_with_line_and_column(style, tmp_path):
     assert problem.startswith(f"{path}:{line}:{column}: expected ")
 
 
+DATED = "assertions:\n  - fact: hops(Q from A) = 1\n    "
 WRONG_FILES = {
     "assertons:\n" + LINE: ":1:1: unknown key 'assertons': did you mean 'assertions'?",
     "assertions:\n" + LINE + "facts: x\n": ":3:1: unknown key 'facts': available: assertions",
@@ -84,7 +85,20 @@ WRONG_FILES = {
     "assertions:\n  - reachable(topic 'a: b' from A)\n": ":2:5: this assertion contains ': '",
     "assertions:\n  - [x]\n": ":2:5: this entry is not an assertion",
     "assertions:\n  -\n": ":2:4: fact: expected a non-empty",
-    "assertions: []\n": ":1:13: expected `assertions:` followed by a list",
+    "assertions:\n": ":1:12: expected `assertions:` followed by a list",
+    "name: pay\n": ":1:1: expected `assertions:` followed by a list",
+    "name: []\nassertions: []\n": ":1:7: name: expected a non-empty",
+    DATED + "since: 2027-02-30\n": ":3:12: since: expected a date",
+    DATED + "severity: info\n": ":3:15: severity: expected error or warn",
+    DATED + "since: 2027-03-01\n    until: 2027-03-01\n": ":4:12: until is not later",
+    DATED + "since: 2027-03-01\n    until: 2027-03-02 00:00Z\n": ":4:12: give both",
+    "maintenance:\n  - {qmgr: QM1, since: 2027-03-01}\n": ":2:5: required key 'until'",
+    "maintenance:\n  - {qmgr: QM*}\n": ":2:12: qmgr: expected the name of one",
+    "maintenance:\n  - QM1\n": ":2:5: expected `maintenance:` followed by a list",
+    f"assertions:\n  - load(A) < 1 per hour when {' and '.join(['traffic times 999999'] * 60)}\n": (
+        ":2:70: expected factors whose product"
+    ),
+    "assertions:\n  - load(A) < 1 per day\n": ":2:17: expected per hour, found 'per day'",
     "assertions: x\n": ":1:13: expected `assertions:` followed by a list",
     "{}\n": ":1:1: expected `assertions:` followed by a list",
     "- hops(Q from A) = 1\n": ":1:1: expected `assertions:` followed by a list",
@@ -101,7 +115,7 @@ WRONG_FILES = {
 }
 
 
-@pytest.mark.parametrize("text", WRONG_FILES)
+@pytest.mark.parametrize("text", WRONG_FILES, ids=lambda text: text[:90])
 def test_a_wrong_file_is_refused_with_its_place(text, tmp_path):
     path = written(tmp_path, text)
     assert any(x.startswith(f"{path}{WRONG_FILES[text]}") for x in problems_of(path))

@@ -1,6 +1,8 @@
 """Check the assertions about traffic: shares of all senders, standbys and loads.
 
 `proposed` checks a file against one topology, and `hourly` against a period's real messages. Both
-expand wildcards with `targets`, and ask `flows` where a put should go. `gates` turns the results
-into gates. The syntax, and the assertions about one put, are in `tools.assertions`.
+expand wildcards with `targets`, and ask `flows` where a put should go. `period` divides a job's
+time by the dates and the `maintenance` windows, `breaches` words the findings, `participants` finds
+whose puts they concern, and `gates` turns them into gates. The syntax, and the assertions about one
+put, are in `tools.assertions`.
 """

@@ -18,13 +18,15 @@ from clwl_spark.checks.standbys import Standbys
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.flow_hops import FlowHop
 from clwl_spark.routing.paths.model import Branch, Put
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, pick
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.tools.assertions.evaluate import (
     Measurement,
     Requirement,
@@ -91,6 +93,8 @@ class BadHour(NamedTuple):
             if the snapshots do not account for it, but bindings or the rotation.
         is_high: the host got too much; False if too little.
         reason: what is open, or what accounts for the figure if no change does; blank = unknown.
+        actual: the share or the messages. If the readings differ much, it is the worst of them.
+        groups: the messages that take part.
     """
 
     hour: datetime
@@ -105,6 +109,8 @@ class BadHour(NamedTuple):
     verdict: Verdict = Verdict.HARM
     is_high: bool = True
     reason: str = ""
+    actual: float | None = None
+    groups: Sequence[Group] = ()
 
 
 def is_hourly(statement: Statement) -> bool:
@@ -223,12 +229,20 @@ class HourlyCheck:
         self._flows = _Flows(self._draws.paths_of, standbys)
         self._expected_loads = cache(self._predict_loads)
 
-    def bad_hours(self, statement: Statement, targets: Targets) -> list[BadHour]:
+    def bad_hours(
+        self, statement: Statement, targets: Targets, left_out: TimeRanges = NEVER
+    ) -> list[BadHour]:
         """Return the hours in which a statement is not proven, for each name that it matches.
+
+        The hours that start in `left_out` do not count, even for the share of the whole period.
 
         Raises:
             NotEvaluatedError: it matches nothing, or the paths of the messages are not stored.
         """
+
+        def is_judged(hour: datetime) -> bool:
+            return self._is_judged(hour) and to_epoch_micros(hour) not in left_out
+
         fact = statement.fact
         required = required_value(statement)
         if isinstance(fact, LoadFact):
@@ -238,12 +252,31 @@ class HourlyCheck:
             found = self._misuses(targets.of_standby(fact, self._standbys))
         else:
             assert isinstance(fact, ShareFact)  # noqa: S101
-            found = self._skews(fact, self._targets_by_hour(fact, targets), required)
+            by_hour = self._targets_by_hour(fact, targets)
+            found = self._skews(fact, pick(by_hour, [*filter(is_judged, by_hour)]), required)
         if self._counts.lacks_hops:
             raise NotEvaluatedError(
                 "some messages were routed without their later hops. Run `clwl route --hops 8`"
             )
-        return [bad for bad in found if self._is_judged(bad.hour)]
+        return [bad for bad in found if is_judged(bad.hour)]
+
+    def takeovers(self, fact: StandbyFact, targets: Targets) -> list[BadHour]:
+        """Return the hours in which a standby rightly got messages. Their verdict is OK."""
+        found = []
+        for standby in targets.of_standby(fact, self._standbys):
+            name = f"{standby.queue} on {standby.host}"
+            for hour, groups in self._counts.by_name[standby.queue].items():
+                taken = [group for group in groups if group.reaches(standby)]
+                if taken and self._is_judged(hour) and not self._misuse(hour, groups, standby):
+                    takeover = BadHour(
+                        *(hour, hour + _HOUR, name, standby.queue, standby.host, "", "", 0.0),
+                        is_explained_by=partial(self._moves, groups, standby, is_high=True),
+                        verdict=Verdict.OK,
+                        actual=total_of(taken),
+                        groups=taken,
+                    )
+                    found.append(takeover)
+        return found
 
     def _overloads(self, fact: LoadFact, required: Requirement) -> Iterator[BadHour]:
         drawn, hosts = self._stored_loads(fact)
@@ -279,6 +312,8 @@ class HourlyCheck:
                         is_explained_by=explains if is_by_design else None,
                         verdict=verdict,
                         reason=figure.reason if is_open else "",
+                        actual=loads[name] if amount is None else figure.extent.most,
+                        groups=of_name[name],
                     )
                 )
             yield from self._with_certain_overload(fact, groups, bad_hours)
@@ -338,7 +373,9 @@ class HourlyCheck:
         fields = {"name": name, "found": found, "claim": f"{name} got {found} per hour"}
         # A host that gets too much under the weights does so for another reason than the open one.
         reason = "" if worst.is_explained_by else worst.reason
-        return [worst._replace(**fields, violation=load, verdict=Verdict.HARM, reason=reason)]  # type: ignore[arg-type]
+        worst = worst._replace(**fields, violation=load, verdict=Verdict.HARM, reason=reason)  # type: ignore[arg-type]
+        all_groups = [group for bad in bad_hours for group in bad.groups]
+        return [worst._replace(actual=ceil(load), groups=all_groups)]
 
     def _breaks_limit(
         self,
@@ -399,8 +436,8 @@ class HourlyCheck:
         if may_be_needed and only_stays:
             verdict = Verdict.UNKNOWN
 
-        amount = _amount_text(figure, messages, verdict, "{:,.0f}") or f"{messages:,.0f}"
-        found = f"{amount} of {counted(total_of(groups), 'message')}"
+        amount = _amount_text(figure, messages, verdict, "{:,.0f}")
+        found = f"{amount or f'{messages:,.0f}'} of {counted(total_of(groups), 'message')}"
         found += f" while {first_names(sorted(bypassed))} could be used"
         is_local = all(group.put.qmgr == standby.host for group in wrong)
         reason = local_puts_text(standby) if is_local else ""
@@ -416,6 +453,8 @@ class HourlyCheck:
             is_explained_by=partial(self._moves, groups, standby, is_high=True),
             verdict=verdict,
             reason=reason,
+            actual=figure.extent.most if amount else messages,
+            groups=wrong,
         )
 
     def _bypassed_earlier(
@@ -475,7 +514,7 @@ class HourlyCheck:
         self, fact: ShareFact, by_hour: Mapping[datetime, Sequence[Target]], required: Requirement
     ) -> Iterator[BadHour]:
         covered: dict[Target, list[list[Group]]] = defaultdict(list)
-        for hour in filter(self._is_judged, by_hour):
+        for hour in by_hour:
             for target in by_hour[hour]:
                 of_hour = self._counts.by_name[target.queue][hour]
                 if groups := [group for group in of_hour if self._covers(fact, target, group)]:
@@ -536,18 +575,23 @@ class HourlyCheck:
 
         amount = _amount_text(figure, reached / total, verdict, "{:.1%}")
         found = f"{amount} of {counted(total, 'message')}"
+        actual = max(figure.extent, key=lambda end: violation_size(Measurement(end, ""), required))
+        violation = violation_size(Measurement(actual, ""), required)
         if amount is None:
+            actual = reached / total
             amount = f"{reached / total:.1%}"
             found = f"{amount} ({reached:,.0f} of {counted(total, 'message')})"
         receiver = f"channel {target.channel}" if target.channel else target.host
         return BadHour(
             *(first, last + _HOUR, target.text, target.queue, target.host, found),
             claim=f"{receiver} got {amount.replace('.0%', '%')} of {target.queue}",
-            violation=max(violation_size(Measurement(end, ""), required) for end in figure.extent),
+            violation=violation,
             is_explained_by=is_explained_by if is_by_design else None,
             verdict=verdict,
             is_high=is_high,
             reason=figure.reason if verdict == Verdict.UNKNOWN or not is_by_design else "",
+            actual=actual,
+            groups=groups,
         )
 
 

@@ -24,8 +24,8 @@ from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
 from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.assertions.intent_checks.breaches import Causes
 from clwl_spark.tools.assertions.intent_checks.draws import Draws
-from clwl_spark.tools.assertions.intent_checks.gates import Causes
 from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
 from clwl_spark.tools.assertions.intent_checks.proposed import hour_text
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts

@@ -229,14 +229,15 @@ def test_a_failure_is_stored_and_reaches_the_alert_and_the_metrics(night, lake):
     assert fact in json.dumps(lake.metrics().to_json())
 
 
-def test_a_declared_standby_gets_no_warning_until_a_job_withdraws_it(night, lake):
+def test_a_declared_standby_gets_no_warning_until_a_job_withdraws_it(night, lake, tmp_path):
     def warns():
         answers = [lake.diagnose(), lake.lint(), lake.validate()]
         return ["FEW.IN on FEW.DR" in json.dumps(answer.to_json()) for answer in answers]
 
     assert "FEW.IN on FEW.DR" not in json.dumps(night[1]["validate"])
     assert warns() == [False] * 3
-    lake.validate(outcomes=True)
+    (tmp_path / "intent.yml").write_text("assertions: []")
+    lake.daily(gates=tmp_path / "intent.yml")
     assert warns() == [True] * 3
 
 
@@ -409,8 +410,10 @@ def test_the_guides_job_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_job_without_assertions_imports_none_of_their_code(night, tmp_path):
-    copy = shutil.copytree(night[0], tmp_path / "lake")
+def test_a_job_without_assertions_imports_none_of_their_code(lake, tmp_path):
+    (tmp_path / "intent.yml").write_text("assertions: []")
+    lake.daily(gates=tmp_path / "intent.yml")
+    copy = tmp_path / "lake"
     program = (
         "import sys; from clwl_spark.cli import main\n"
         f"main(['daily', '--lake', {str(copy)!r}, '--quiet'])\n"

@@ -1,0 +1,275 @@
+"""The lake keeps what a job has stated, for every later job and command.
+
+APP puts to PAY.IN, which LDN1 and LDN2 share, and to STMT.IN on ARCH. LDN2 is suspended from 09:00
+to 11:00 of the first day, so that LDN1 gets all 60 payments of those hours.
+"""
+
+# ruff: noqa: PT009  (`assert_` is our method)
+
+import json
+import re
+import shutil
+
+import pandas as pd
+import pytest
+
+import clwl_spark as cw
+from clwl_spark.cli import main
+from clwl_spark.errors import ClwlError
+from clwl_spark.lakehouse import daily
+from clwl_spark.lakehouse.intent import IntentRows, state_intents, stored_intents, write_intent
+from clwl_spark.tools.assertions.intent import rows_of_files
+
+pytestmark = pytest.mark.full
+
+DAY, NEXT = "2026-11-02", "2026-11-03"
+LIMIT = "load(queue manager LDN1) <= 40 per hour"
+IN_A_FAILURE = "load(queue manager LDN2) <= 50 per hour when any queue manager down"
+SETTINGS = """
+lake = "lake"
+time_zone = "UTC"
+[daily]
+topology = "topology"
+as_of = "at"
+records = ["puts/{period}.csv"]
+map = { put_time = "when" }
+feed = "pay"
+gates = ["intent.yml"]
+fail-on = "harm"
+"""
+
+
+def puts(day, queue="PAY.IN", per_hour=60):
+    times = pd.date_range(f"{day}T08:00:01Z", periods=6 * per_hour, freq=f"{3600 // per_hour}s")
+    return pd.DataFrame({"qmgr": "APP", "object_name": queue, "put_time": times})
+
+
+def write(path, *facts, head=""):
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(f"{head}\nassertions: [{', '.join(facts)}]\n")
+    return path
+
+
+def write_input(folder):
+    names = ["APP", "ARCH", "LDN1", "LDN2"]
+    start = f"{DAY}T00:00Z"
+    channels = pd.DataFrame({"qmgr": names, "cluster": "PAY", "channel": names})
+    queues = pd.DataFrame({"qmgr": names[1:], "queue": ["STMT.IN", "PAY.IN", "PAY.IN"]})
+    tables = {
+        "queue_managers": pd.DataFrame({"qmgr": names, "at": start}),
+        "queues": queues.assign(cluster="PAY", qtype="QLOCAL", defbind="NOTFIXED", at=start),
+        "cluster_channels": pd.concat(
+            channels.assign(at=f"{DAY}T{hour}:00Z", suspended=[False, False, False, hour == "09"])
+            for hour in ("00", "09", "11")
+        ),
+    }
+    for name in ("topology", "puts"):
+        (folder / name).mkdir()
+    for name, table in tables.items():
+        table.to_csv(folder / "topology" / f"{name}.csv", index=False)
+    for day in (DAY, NEXT):
+        table = puts(day).rename(columns={"put_time": "when"})
+        table.to_csv(folder / "puts" / f"{day}.csv", index=False)
+    write(folder / "intent.yml", LIMIT, f"{{fact: {IN_A_FAILURE}, severity: warn}}")
+    (folder / "pay.toml").write_text(SETTINGS)
+
+
+@pytest.fixture(scope="module")
+def first_night(tmp_path_factory):
+    """The folder with the input and the lake, and the exit code of the job."""
+    folder = tmp_path_factory.mktemp("stored")
+    write_input(folder)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(folder)
+        return folder, main(["daily", "--config", "pay.toml", "--period", DAY, "--quiet"])
+
+
+@pytest.fixture
+def lake(first_night, tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(first_night[0], tmp_path, dirs_exist_ok=True))
+    with cw.lake("lake") as copy:
+        yield copy
+
+
+def stored(lake):
+    return sorted(map(tuple, lake.sql("SELECT intent, fact FROM assertions").collect()))
+
+
+def harm_of(result):
+    gates = result.value.validate_outcomes.results
+    return [x for gate in gates for x in gate.found.findings if x.severity == "harm"]
+
+
+@pytest.mark.core
+def test_another_feed_keeps_the_intent_and_fails_only_if_its_puts_take_part(first_night, lake):
+    assert first_night[1] == 1
+    apart = lake.daily(records=puts(DAY, "STMT.IN", 2), feed="statements", period=DAY)
+    assert not apart.failed
+    assert [finding.feed for finding in harm_of(apart)] == ["pay"]
+    assert stored(lake) == [("intent.yml", LIMIT), ("intent.yml", IN_A_FAILURE)]
+    assert lake.sweep("queue-managers").attrs["verdict"] == "harm"
+
+    refunds = puts(DAY, per_hour=2).assign(put_time=lambda x: x.put_time + pd.Timedelta("5s"))
+    along = lake.daily(records=refunds, feed="refunds", period=DAY)
+    assert along.verdict == "harm"
+    assert [finding.feed for finding in harm_of(along)] == ["pay", "refunds"]
+
+
+@pytest.mark.slow
+def test_an_old_day_stays_red_until_its_key_is_accepted_and_a_warning_fails_nothing(lake):
+    with cw.lake(config="pay.toml") as configured:
+        healthy = configured.daily(period=NEXT)
+    assert not healthy.failed
+    assert not healthy.to_json()["intent_changes"]
+    assert "LDN2 gets 60 messages" in json.dumps(healthy.to_json())
+
+    again = lake.daily(records=puts(DAY), feed="pay", period=DAY)
+    (finding,) = harm_of(again)
+    assert again.failed
+    assert re.fullmatch(r"load:[\w.-]+", finding.key)
+    assert not lake.daily(records=puts(DAY), feed="pay", period=DAY, accept=finding.key).failed
+
+
+@pytest.mark.slow
+def test_an_assertion_about_the_topology_fails_every_job_until_it_is_withdrawn(lake, tmp_path):
+    file = write(tmp_path / "design.yml", "destinations(PAY.IN from APP) >= 3")
+    assert lake.daily(gates=file).failed
+    statements = {"records": puts(NEXT, "STMT.IN", 2), "feed": "statements", "period": NEXT}
+    assert lake.daily(**statements).verdict == "harm"
+    withdrawn = lake.daily(**statements, gates=write(file))
+    assert not withdrawn.failed
+    (change,) = withdrawn.to_json()["intent_changes"]
+    assert "destinations" in change
+
+
+@pytest.mark.slow
+def test_a_misspelled_queue_fails_only_the_feed_that_stated_it(lake, tmp_path):
+    file = write(tmp_path / "more.yml", "share(PAY.INN to LDN1) <= 60%")
+    payments = {"records": puts(NEXT), "feed": "pay", "period": NEXT}
+    assert lake.daily(**payments, gates=file).verdict == "unknown"
+    assert not lake.daily(records=puts(NEXT, "STMT.IN", 2), feed="statements", period=NEXT).failed
+    assert lake.daily(**payments).verdict == "unknown"
+
+
+@pytest.mark.slow
+def test_the_commands_use_the_intent_without_a_file_and_a_trial_leaves_it_alone(lake, tmp_path):
+    before = stored(lake)
+    lake.validate(gates=write(tmp_path / "trial" / "intent.yml", "load(LDN1) <= 900 per hour"))
+    assert stored(lake) == before
+
+    checked = lake.assert_()
+    assert (checked.failed, checked.to_json()["warnings"]) == (False, 1)
+    assert lake.assert_(puts={("APP", "PAY.IN"): 100}).failed
+    change = "ALTER CHANNEL(LDN1) CHLTYPE(CLUSRCVR) CLWLWGHT({})"
+    assert lake.what_if(change.format(55) + " ON LDN1").verdict == "ok"
+    lighter = "ALTER CHANNEL(LDN2) CHLTYPE(CLUSRCVR) CLWLWGHT(10)"
+    assert lake.what_if(lighter + " ON LDN2").verdict == "harm"
+    script = tmp_path / "LDN2.mqsc"
+    script.write_text(lighter)
+    review = lake.review(script=script)
+    assert review.verdict == "harm"
+    (key,) = set(re.findall(r'"(assertion:[^"]+)"', json.dumps(review.to_json())))
+    assert "%" not in key
+    assert lake.review(script=script, accept=key).verdict == "ok"
+
+
+@pytest.mark.slow
+def test_a_job_that_dies_has_stored_its_intent_and_its_retry_says_so(lake, tmp_path, monkeypatch):
+    def die(*_arguments):
+        raise KeyboardInterrupt
+
+    payments = {"records": puts(NEXT), "feed": "pay", "period": NEXT}
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        patch.setattr(daily, "_update_results", die)
+        lake.daily(**payments, gates=write(tmp_path / "more.yml", "load(LDN2) <= 9 per hour"))
+    retry = lake.daily(**payments)
+    assert retry.verdict == "harm"
+    assert "more.yml" in json.dumps(retry.to_json()["intent_changes"])
+
+
+@pytest.mark.parametrize(
+    "text",
+    [None, "assertions:\n", "assertions: [load(LDN1) <= 9 per day]", "suite: x\nrules: 7"],
+    ids=["missing", "cut off", "assertion", "suite"],
+)
+def test_a_wrong_file_stops_the_job_before_its_first_step(first_night, tmp_path, text):
+    file = tmp_path / "gates.yml"
+    if text:
+        file.write_text(text)
+    alert = tmp_path / "alert.json"
+    options = {"as_of": "at", "gates": file, "on_failure": f"cp /dev/stdin {alert}"}
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        with pytest.raises(ClwlError, match=r"gates\.yml"):
+            lake.daily(first_night[0] / "topology", **options)
+        assert not lake.sql("SELECT * FROM snapshots").count()
+    assert "gates.yml" in alert.read_text()
+
+
+A, B, C = (f"load(queue manager {name}) <= 1 per hour" for name in "ABC")
+STATEMENTS = {
+    "the same name replaces": (
+        [("pay", "x/a.yml", "", A), ("pay", "y/a.yml", "", B)],
+        {"a.yml": [B]},
+    ),
+    "another name adds": (
+        [("pay", "x/a.yml", "", A), ("pay", "x/b.yml", "", B)],
+        {"a.yml": [A], "b.yml": [B]},
+    ),
+    "the key decides": (
+        [("pay", "x/a.yml", "name: n", A), ("other", "y/b.yml", "name: n", B)],
+        {"n": [B]},
+    ),
+    "a key withdraws a file": ([("pay", "x/a.yml", "", A), ("", "y/b.yml", "name: a")], {}),
+    "a file that gets a key": (
+        [("pay", "x/a.yml", "", A), ("pay", "x/a.yml", "name: n", A, B)],
+        {"n": [A, B]},
+    ),
+    "two feeds share a file": (
+        [("pay", "x/a.yml", "", A), ("other", "x/a.yml", "", B)],
+        {"a.yml": [B]},
+    ),
+    "two feeds have files of one name": (
+        [("pay", "x/a.yml", "", A), ("other", "y/a.yml", "", B), ("other", "y/a.yml", "", C)],
+        {"a.yml": [A], "other/a.yml": [C]},
+    ),
+    "another feed cannot withdraw a namesake": (
+        [("pay", "x/a.yml", "", A), ("other", "y/a.yml", "")],
+        {"a.yml": [A]},
+    ),
+}
+"""The feed, path, head and facts of each job's file, and what the lake then keeps."""
+
+
+@pytest.fixture
+def empty(tmp_path):
+    with cw.lake(tmp_path / "empty", create=True) as lake:
+        yield lake._context.lake
+
+
+def kept(lake):
+    return {each.name: [row["fact"] for row in each.assertions] for each in stored_intents(lake)}
+
+
+@pytest.mark.parametrize("case", STATEMENTS)
+def test_a_file_replaces_the_intent_of_its_name(empty, tmp_path, case):
+    jobs, expected = STATEMENTS[case]
+    for feed, path, head, *facts in jobs:
+        state_intents(empty, rows_of_files([write(tmp_path / path, *facts, head=head)]), feed)
+    assert kept(empty) == expected
+
+
+def test_two_files_of_one_job_share_their_name_and_a_renamed_one_is_not_doubled(empty, tmp_path):
+    files = [write(tmp_path / "x" / "a.yml", A), write(tmp_path / "y" / "a.yml", B)]
+    state_intents(empty, rows_of_files([*files, write(tmp_path / "b.yml", C)]), "pay")
+    state_intents(empty, rows_of_files([(tmp_path / "b.yml").rename(tmp_path / "c.yml")]), "pay")
+    assert kept(empty) == {"a.yml": [A, B], "c.yml": [C]}
+
+
+def test_what_an_upgrade_has_carried_over_stays_until_its_own_feed_states_a_file(empty, tmp_path):
+    (file,) = rows_of_files([write(tmp_path / "lost.yml", A)])
+    rows = [row | {"file": ""} for row in file.assertions]
+    write_intent(empty, IntentRows("carried-over", rows, feed="pay"))
+    state_intents(empty, rows_of_files([write(tmp_path / "b.yml", B)]), "other")
+    assert kept(empty) == {"b.yml": [B], "carried-over": [A]}
+    state_intents(empty, rows_of_files([write(tmp_path / "c.yml", C)]), "pay")
+    assert kept(empty) == {"b.yml": [B], "c.yml": [C]}
