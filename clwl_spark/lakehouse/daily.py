@@ -13,6 +13,7 @@ from typing import Final
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.feeds import may_be_empty
 from clwl_spark.lakehouse.coverage.schedules import store_schedule
+from clwl_spark.lakehouse.findings.marks import expect_checks
 from clwl_spark.lakehouse.intent import (
     mark_intent_reported,
     state_intents,
@@ -29,6 +30,7 @@ from clwl_spark.lakehouse.job.judged_puts import (
 from clwl_spark.lakehouse.job.load import load_records
 from clwl_spark.lakehouse.job.newer_input import find_newer_input
 from clwl_spark.lakehouse.job.outcome_gates import validate_job_outcomes
+from clwl_spark.lakehouse.job.publish import publish_job, with_verdict
 from clwl_spark.lakehouse.job.report import write_daily_report
 from clwl_spark.lakehouse.job.restate import restate_and_compact
 from clwl_spark.lakehouse.job.result import DailyResult
@@ -37,7 +39,6 @@ from clwl_spark.lakehouse.job.settings import JobSettings
 from clwl_spark.lakehouse.job.summary import summarize
 from clwl_spark.lakehouse.job.topology import confirm_topology, ingest_topology
 from clwl_spark.lakehouse.job.validate import read_gate_files, validate_new_snapshots
-from clwl_spark.lakehouse.job.verdict import with_failed_steps
 from clwl_spark.lakehouse.runs.journal import Changes, record_reported, unreported_changes
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.model import Account
@@ -76,15 +77,16 @@ def _run_steps(context: Context, settings: JobSettings) -> DailyResult:
     # Within a step, each table's log is looked up only once in an object store.
     with context.lake.remembering_looks(), context.lake.deferring_commits():
         result = _store_input(context, settings)
+        expect_checks(context.lake)
         if context.lake.exists(MESSAGES.name):
             result = _update_results(context, settings, result)
             # These steps share the period's counts, and the keys of the puts that are left out.
             with releasing():
                 result = _check_results(context, settings, result)
         else:
+            result = with_verdict(context, result)
             page = write_daily_report(context, settings.report, result, is_whole_lake=False)
             result = replace(result, report=page)
-    result = with_failed_steps(result)
 
     # Report the warnings of gates that the previous job did not have.
     last_job_time = result.changes.found_after if result.changes else None
@@ -141,7 +143,7 @@ def _update_results(context: Context, settings: JobSettings, result: DailyResult
 
 
 def _check_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
-    """Sum up the job's puts and the changed results, run the gates, and write the report."""
+    """Sum up the job's puts and the changed results, run the gates, publish and report."""
     context.lake.look_again()
     with queries_released(context.source.spark):
         changes, judged = _puts_to_judge(context, settings, result)
@@ -160,7 +162,7 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
     is_quiet = is_quiet or (judged.newer and judged.newer.is_quiet)
     result = replace(
         result,
-        puts=replace(summary.account, may_be_empty=bool(is_quiet)),
+        puts=summary.account,
         causes=summary.causes,
         outages=summary.outages,
         failures=summary.failures,
@@ -178,6 +180,11 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
         with _step(checked, "validate outcomes") as current:
             gates = validate_job_outcomes(current, settings, result.load)
         result = replace(result, validate_outcomes=gates)
+    with _step(context, "publish") as current:
+        publish_job(
+            current, settings.gates, result, judged=judged, changes=changes, summary=summary
+        )
+        result = with_verdict(current, result, summary, judged, is_quiet=bool(is_quiet))
     with _step(checked, "report") as current:
         page = write_daily_report(current, settings.report, result, is_whole_lake=is_whole_lake)
     return replace(result, report=page)

@@ -20,6 +20,7 @@ from clwl_spark.tables.administration import (
 from clwl_spark.tables.backlogs import HELD_MARKS, HELD_TABLES
 from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table  # noqa: F401  (modules take it from here)
+from clwl_spark.tables.findings import FINDINGS, GATE_FINDINGS, VERDICT_MARKS, VERDICTS
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
 from clwl_spark.tables.hops import (
     HOP_ENDINGS,
@@ -165,6 +166,10 @@ TABLES: Final[dict[str, Table]] = {
         PATH_COUNTS,
         COUNT_MARKS,
         *HELD_TABLES,
+        FINDINGS,
+        VERDICTS,
+        GATE_FINDINGS,
+        VERDICT_MARKS,
         STORED_DOUBTS,
         STORED_COVERAGE,
         JOB_JOURNAL,
@@ -217,6 +222,7 @@ _INTERNAL_IN_LEDGER: Final = (
     DATA_CHANGES,
     EVENT_MARKS,
     FETCHED_FILES,
+    GATE_FINDINGS,
     GATE_MARKS,
     HELD_MARKS,
     INGESTED_FILES,
@@ -230,6 +236,7 @@ _INTERNAL_IN_LEDGER: Final = (
     TABLE_CAPTURES,
     TIMELINE_GAPS,
     TOLERANCES,
+    VERDICT_MARKS,
 )
 IN_LEDGER: Final = frozenset(table.name for table in (*_DESCRIBED_IN_LEDGER, *_INTERNAL_IN_LEDGER))
 """The tables whose rows are in the ledger. None grows with the messages."""

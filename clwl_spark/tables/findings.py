@@ -14,9 +14,10 @@ class FindingKind(StrEnum):
     """What a finding is about, in the order in which findings of one severity are listed."""
 
     UNDELIVERED = "undelivered"
-    ASSERTION = "assertion"
+    UNCONFIRMED = "unconfirmed"
     DOUBT = "doubt"
     GATE = "gate"
+    ASSERTION = "assertion"
     LATE = "late"
     STANDBY = "standby"
     CHANGE = "change"
@@ -82,6 +83,32 @@ VERDICTS: Final = Table(
         Column("unknown", "double", "Those whose end is not known"),
         Column("accepted", "double", "Those of waiting and failed that --accept covers"),
         Column("longest_delay_seconds", "double", "Longest delay of a late message"),
+        boolean("is_expected", "True if some counts rest on expected shares"),
+        Column("first_put", "timestamp", "Earliest put_time; null = there are no puts"),
+        Column("last_put", "timestamp", "Latest put_time"),
     ),
     skipped_by=(PUT_DATE,),
+)
+
+GATE_FINDINGS: Final = Table(
+    "gate_findings",
+    "One row per finding of a gate or an assertion, until that runs again. Query findings instead",
+    (
+        text("scope", "As in gate_results"),
+        text("suite", "Suite that contains the gate"),
+        text("gate", "Gate ID"),
+        text(c.SNAPSHOT_ID, "The snapshot that has failed; blank for outcomes and for a warning"),
+        *FINDINGS.without_columns(PUT_DATE),
+    ),
+)
+
+VERDICT_MARKS: Final = Table(
+    "verdict_marks",
+    "One row per fact on how far findings and verdicts are up to date",
+    (
+        text(c.KIND, "DUE, UNCHECKED, CHECKED_BATCH, PUBLISHED_BATCH, RECORDS or DIGEST"),
+        Column("since", "timestamp", "Start of some put times; null = no limit"),
+        Column("until", "timestamp", "Their end, exclusive; null = no limit"),
+        text("value", "A batch of runs, or a date with the hash of its published rows"),
+    ),
 )

@@ -30,11 +30,11 @@ from clwl_spark.spark.filesystem.locations import Location, parse_locations, par
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
-    from clwl_spark.lakehouse.job.failures import Failure
     from clwl_spark.lakehouse.job.result import DailyResult
     from clwl_spark.lakehouse.job.settings import JobSettings, ReportWriter, Scope
     from clwl_spark.lakehouse.job.topology_tables import TableOptions
     from clwl_spark.lakehouse.load.kept.columns import KeptColumn
+    from clwl_spark.lakehouse.summary.failures import Failure
     from clwl_spark.settings import Settings
     from clwl_spark.spark.user_frames import Frame
     from clwl_spark.time_options import TimeSpan
@@ -390,14 +390,15 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     from clwl_spark.errors import first_names
     from clwl_spark.tables.timestamps import format_timestamp
 
-    yield from verdict_lines(result.assessment)
+    verdict = result.period_verdict
+    yield from verdict_lines(verdict.lead, verdict.detail)
     yield from doubt_lines(result.puts.doubts)
     yield from tolerated_lines(result.puts.tolerated)
     for folder in result.load.summary.empty_folders if result.load else ():
         yield f"No records in {folder}: it is empty or misspelled, so the verdict is without them."
     yield from (f"Intent {change}" for change in result.intent_changes)
     yield from text.new_warning_lines(result.new_warnings)
-    yield from text.choice_change_lines(result.choice_changes)
+    yield from text.earlier_gate_lines(verdict, result.validations)
     period = result.puts.period
     if times := [*filter(None, (period.first_put, period.last_put))]:
         old = "" if result.route and result.route.messages else " No puts are new in this run."
@@ -412,8 +413,9 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
             f"The check of volumes is still learning: {first_names(result.volume_learning)} cannot "
             "be compared with earlier days yet, so missing puts would go unnoticed."
         )
+    yield from text.episode_lines(verdict)
     if result.outages:
-        yield from text.outage_lines(result.outages.result)
+        yield from text.no_route_lines(result.outages.result)
         if result.outages.result.rows and times:
             dates = [time.astimezone(context.zone).date() for time in times]
             days = (f"--since={dates[0]}", f"--until={dates[-1] + timedelta(days=1)}")
@@ -422,7 +424,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
     yield from _failure_parts(context, result)
     yield from ("", Listing(("step", "result"), [*_step_rows(result)]))
     for validation in result.validations:
-        yield from text.failed_gates(validation)
+        yield from text.failed_gates(validation, verdict)
     if result.report:
         yield f"Report: {result.report}"
 
@@ -430,7 +432,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
 def _failure_parts(context: Context, result: DailyResult) -> TextParts:
     from clwl_spark.cli.screen.daily import SHOWN_CAUSES, causes_table
     from clwl_spark.lakehouse.counts.dispositions import format_amount
-    from clwl_spark.lakehouse.job.failures import FailureStatus
+    from clwl_spark.lakehouse.summary.failures import FailureStatus
     from clwl_spark.mq.text.lists import join_names
     from clwl_spark.mq.text.plurals import plural
 

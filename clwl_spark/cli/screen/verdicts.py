@@ -16,8 +16,10 @@ _SHOWN_TOLERATED: Final = 5
 _COLOURS: Final = {Verdict.HARM: "red", Verdict.UNKNOWN: "yellow", Verdict.OK: "green"}
 
 
-def verdict_lines(assessment: Assessment) -> Iterator[Text]:
+def verdict_lines(assessment: Assessment, detail: str = "") -> Iterator[Text]:
     yield Text(assessment.sentence, style=f"bold {_COLOURS[assessment.verdict]}")
+    if detail:
+        yield Text(detail)
     if assessment.assumption:
         yield Text(assessment.assumption, style="dim")
 

@@ -14,8 +14,8 @@ from zoneinfo import ZoneInfo
 
 from clwl_spark.lakehouse.choice_changes.edits import Edit, Subject, find_edits
 from clwl_spark.lakehouse.choice_changes.effects import Effect, can_affect, effects_of
-from clwl_spark.lakehouse.findings.causes import Cause, channel_cause, times_text
-from clwl_spark.lakehouse.findings.model import ChangedObject
+from clwl_spark.lakehouse.findings.causes import Cause, channel_cause, dated_episode, times_text
+from clwl_spark.lakehouse.findings.model import MESSAGES, ChangedObject, PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.views.choices import stored_paths
@@ -32,6 +32,7 @@ from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.tables.timestamps import (
     format_timestamp,
     from_epoch_micros,
@@ -118,18 +119,38 @@ class ChoiceChange:
         """Return the change as the cause of a finding, with its times on the clocks of a zone."""
         changed = ChangedObject(self.qmgr, self.object, self.old, self.new)
         end = self.until if self.is_undone else None
-        times = times_text(self.at, end, zone)
         if self.table == CHANNEL_STATUS.name and not self.is_recovery:
-            is_retrying = "RETRYING" in self.new
+            is_retrying = self.new == "STATUS(RETRYING)"
             host = self.lost[0] if is_retrying and len(self.lost) == 1 else ""
-            episode, state = channel_cause(self.name, self.qmgr, host)
-            return Cause(episode, f"{state} {times}", changed)
-        if self.column == c.SUSPENDED:
+            subject, state = channel_cause(self.name, self.qmgr, host)
+        elif self.column == c.SUSPENDED:
             verb = "resumed" if self.is_recovery else "suspended"
-            return Cause(f"{verb}:{self.qmgr}", f"{self.qmgr} was {verb} {times}", changed)
-        episode = f"{self.attribute.lower()}:{self.name}@{self.qmgr}"
-        clause = f"{self.object} on {self.qmgr} had {self.new} instead of {self.old} {times}"
-        return Cause(episode, clause, changed)
+            subject = f"{verb}:{self.qmgr}"
+            state = f"{self.qmgr} was {verb}"
+        else:
+            subject = f"{self.attribute.lower()}:{self.name}@{self.qmgr}"
+            state = f"{self.object} on {self.qmgr} had {self.new} instead of {self.old}"
+        clause = f"{state} {times_text(self.at, end, zone)}"
+        return Cause(dated_episode(subject, self.at), clause, changed)
+
+    def as_finding(self, zone: ZoneInfo) -> PeriodFinding:
+        cause = self.as_cause(zone)
+        return PeriodFinding(
+            key=f"change:{self.attribute}:{self.name}@{self.qmgr}",
+            kind=FindingKind.CHANGE,
+            severity=FindingSeverity.INFO,
+            text=self.sentence,
+            since=self.at,
+            until=self.until if self.is_undone else None,
+            subject=self.attribute,
+            host=", ".join(sorted({*self.lost, *self.gained} - {""})),
+            queue=", ".join(self.queues),
+            actual=float(self.messages),
+            unit=MESSAGES,
+            cause=cause.clause,
+            change=cause.change,
+            episode=cause.episode,
+        )
 
     def to_json(self) -> Row:
         """Return the change, with its times in ISO 8601."""

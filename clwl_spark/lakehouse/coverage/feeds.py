@@ -270,6 +270,14 @@ def may_be_empty(context: Context, feed: str, times: TimeRanges) -> bool:
     return not times & ~_read_feed_times(context)[feed].quiet
 
 
+def allowed_empty_days(context: Context) -> Iterator[tuple[date, str]]:
+    """Yield the days that a feed has delivered and need not have puts on, each with that feed."""
+    if context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, [LoadProblem.EMPTY.value]).num_rows:
+        for feed, times in _read_feed_times(context).items():
+            days = whole_days(times.delivered & times.quiet, context.zone)
+            yield from ((day, feed) for day in sorted(_days_in(days, context.zone)))
+
+
 def whole_days(times: TimeRanges, zone: tzinfo) -> TimeRanges:
     """Return the days that lie wholly within some times."""
     days = []

@@ -1,6 +1,6 @@
 """One finding about a period, as the table `findings` stores it."""
 
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -8,6 +8,7 @@ from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import Row
 from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.tables.timestamps import optional_timestamp
+from clwl_spark.time_options import TimeSpan
 
 MESSAGES: Final = "messages"
 MESSAGES_PER_HOUR: Final = "messages per hour"
@@ -15,6 +16,7 @@ PERCENT: Final = "percent"
 """The units of a finding's figures. A percentage is from 0 to 100."""
 
 _VERDICTS: Final = {FindingSeverity.HARM: Verdict.HARM, FindingSeverity.UNKNOWN: Verdict.UNKNOWN}
+_FIGURES: Final = ("actual", "lower_limit", "upper_limit")
 _CHANGE_COLUMNS: Final = ("changed_qmgr", "changed_object", "old_value", "new_value")
 
 
@@ -42,8 +44,7 @@ class PeriodFinding:
         feed: whose puts it concerns; blank = those without a feed; None = all.
         subject: the kind of cause, the assertion, the gate, or the kind of doubt.
         cause: a clause that can follow "because"; blank = not known.
-        episode: what identifies the cause, such as `unreachable:LON2`; blank = it stands alone.
-            Publishing adds the time at which the cause began.
+        episode: what identifies the cause, as `causes` names it; blank = it stands alone.
     """
 
     key: str
@@ -71,12 +72,25 @@ class PeriodFinding:
         """The best verdict that a period with this finding can have."""
         return Verdict.OK if self.is_accepted else _VERDICTS.get(self.severity, Verdict.OK)
 
+    @property
+    def span(self) -> TimeSpan:
+        return TimeSpan(self.since, self.until)
+
+    def during(self, span: TimeSpan) -> "PeriodFinding":
+        """Return the same finding about other times."""
+        return replace(self, since=span.since, until=span.until)
+
+    def concerns(self, feed: str | None) -> bool:
+        """Return whether it counts in the verdict of a feed; None = of any."""
+        return feed is None or self.feed in (None, feed)
+
     @classmethod
     def from_row(cls, row: Row) -> "PeriodFinding":
         """Read a row of `findings`."""
         values = {name: row[name] for name in _PLAIN_COLUMNS}
         values["kind"] = FindingKind(row["kind"])
         values["severity"] = FindingSeverity(row["severity"])
+        values["episode"] = "" if row["episode"] == row["key"] else row["episode"]
         if row["changed_object"] is not None:
             values["change"] = ChangedObject(*(row[name] for name in _CHANGE_COLUMNS))
         return cls(**values)
@@ -85,6 +99,8 @@ class PeriodFinding:
         """Return the columns of `findings`, except for the date."""
         row = {name: getattr(self, name) for name in _PLAIN_COLUMNS}
         row |= zip(_CHANGE_COLUMNS, self.change or (None, None, None, None), strict=True)
+        row |= {name: float(row[name]) for name in _FIGURES if row[name] is not None}
+        row["episode"] = self.episode or self.key
         return row | {"kind": self.kind.value, "severity": self.severity.value}
 
     def to_json(self) -> Row:

@@ -33,6 +33,7 @@ class Alert:
 
     verdict: str | None
     verdict_text: str
+    findings: Sequence[Row] = ()
     period: Row | None = None
     progress: Row | None = None
     failures: Sequence[Row] = ()
@@ -54,6 +55,10 @@ def alert_of_job(
     alert = Alert(
         document["verdict"],
         document["verdict_text"][:_MAX_TEXT],
+        findings=[
+            {**finding, "text": finding["text"][:_MAX_TEXT], "cause": finding["cause"][:_MAX_TEXT]}
+            for finding in document["findings"][:_MAX_ITEMS]
+        ],
         period=document["period"],
         progress=document["progress"],
         failures=[{**failure, "names": failure["names"][:_MAX_ITEMS]} for failure in failures],

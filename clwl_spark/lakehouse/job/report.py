@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.job.settings import ReportWriter
-from clwl_spark.lakehouse.job.verdict import with_failed_steps
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables.timestamps import format_timestamp
@@ -25,9 +24,8 @@ def write_daily_report(
     """Write the report on the context's puts, and return its file; None without a writer."""
     if not writer:
         return None
-    account = with_failed_steps(result).puts
     if result.puts.dispositions is None and not is_whole_lake:
         # There are no routed puts to show.
-        doubts = [f"Doubt: {doubt.text}" for doubt in account.doubts[1:]]
-        return writer.write_text([account.assessment.sentence, *doubts])
-    return writer.write_page(context, result.choice_changes, account.assessment)
+        doubts = [f"Doubt: {doubt.text}" for doubt in result.puts.doubts[1:]]
+        return writer.write_text([result.assessment.sentence, *doubts])
+    return writer.write_page(context, result.choice_changes, result.assessment)

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
-from clwl_spark.lakehouse.job.failures import Failure
 from clwl_spark.lakehouse.job.load import LoadResult
 from clwl_spark.lakehouse.job.restate import RestateResult
 from clwl_spark.lakehouse.questions.asking import QueryAnswer
 from clwl_spark.lakehouse.runs.journal import Changes
 from clwl_spark.lakehouse.runs.run_record import RunSummary
+from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.failures import Failure
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.validate.new_warnings import NewWarning
 from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import json_list, optional_json
 from clwl_spark.spark.filesystem.locations import Location
@@ -29,6 +31,7 @@ class DailyResult:
 
     Attributes:
         puts: the account of the puts whose result the job has changed.
+        period_verdict: the verdict that follows from the findings about those puts.
         causes: the query `causes` for their period; None if no message is lost.
         outages: the query `outages` for their period; None if all arrive without waiting.
         changes: what the verdict reports; None if --since leaves some changes out.
@@ -45,6 +48,7 @@ class DailyResult:
     validate: ValidationReport
     load: LoadResult | None
     puts: Account
+    period_verdict: PeriodVerdict = field(default_factory=PeriodVerdict)
     route: RunSummary | None = None
     restate: RestateResult | None = None
     validate_outcomes: ValidationReport | None = None
@@ -96,7 +100,7 @@ class DailyResult:
     @property
     def assessment(self) -> Assessment:
         """Whether the job's puts arrive. It is never OK if the gates did not pass."""
-        return self.puts.assessment
+        return self.period_verdict.assessment
 
     def to_json(self) -> dict[str, Any]:
         """Return the document of `clwl daily --json`."""
@@ -108,8 +112,22 @@ class DailyResult:
             "restate": self.restate,
             "validate_outcomes": self.validate_outcomes,
         }
+        verdict = self.period_verdict
+        failed_gates = {
+            check.subject: Doubt(
+                DoubtKind.FAILED_GATES,
+                check.text.removesuffix("."),
+                check.fix,
+                subject=check.subject,
+            )
+            for check in reversed(verdict.failed_checks)
+        }
         return {
             **self.puts.to_json(),
+            **verdict.assessment.to_json(),
+            "headline": verdict.headline,
+            "findings": json_list(verdict.findings),
+            "doubts": json_list([*self.puts.doubts, *reversed(failed_gates.values())]),
             "causes": self.causes.to_json()["rows"] if self.causes else [],
             "failures": json_list(self.failures),
             "outages": self.outages.to_json()["rows"] if self.outages else [],

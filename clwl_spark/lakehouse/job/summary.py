@@ -9,8 +9,6 @@ from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.events.periods import snapshot_periods
-from clwl_spark.lakehouse.job.failures import Failure, list_failures
 from clwl_spark.lakehouse.job.judged_puts import JudgedPuts
 from clwl_spark.lakehouse.job.recorded_failures import failures_of_other_jobs
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
@@ -19,27 +17,40 @@ from clwl_spark.lakehouse.runs.journal import Changes
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, by_urgency, of_kind
+from clwl_spark.lakehouse.summary.failures import Failure, list_failures
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
 from clwl_spark.lakehouse.summary.model import Account
-from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS, find_doubts, read_account
-from clwl_spark.lakehouse.summary.stored import store_doubts
+from clwl_spark.lakehouse.summary.reading import (
+    LAKE_FINDERS,
+    PERIOD_FINDERS,
+    find_doubts,
+    read_account,
+)
+from clwl_spark.lakehouse.summary.stored import store_doubts, stored_doubts, unjudged_before
 from clwl_spark.lakehouse.summary.tolerance import store_first_causes
-from clwl_spark.lakehouse.summary.unplaced import open_changes
+from clwl_spark.lakehouse.verdicts.doubts import feed_of
+from clwl_spark.lakehouse.verdicts.messages import MessageFindings, findings_of_account
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.tables import OBSERVED_ROUTES
-from clwl_spark.tables.loading import FEED_LABEL
-from clwl_spark.tables.timestamps import DAY, from_epoch_micros
+from clwl_spark.tables.timestamps import DAY
 from clwl_spark.time_options import TimeSpan
 
 _MAX_CAUSES: Final = 1_000
 
 
 class Summary(NamedTuple):
-    """An account, with the answers of the queries that explain it, where they are needed."""
+    """An account, with the answers of the queries that explain it, where they are needed.
+
+    Attributes:
+        found: the findings about its messages, without any doubts.
+        period_doubts: those about its puts and their time, even if another job reports them.
+    """
 
     account: Account
+    found: MessageFindings
+    period_doubts: Sequence[Doubt]
     causes: QueryAnswer | None
     outages: QueryAnswer | None
     failures: Sequence[Failure]
@@ -71,7 +82,12 @@ def summarize(
     with sized_for_counts(inquiry.lake, OBSERVED_ROUTES):
         if judged.times:  # The gates need the counts by day, and then need not read them again.
             inquiry = replace(inquiry, known_counts=read_counts(inquiry.lake, DAY))
-        account = _account_of_job(inquiry, judged, changes, ingested)
+        # If no put was routed, there is nothing to count. Only doubts about the input are found.
+        if inquiry.only_runs:
+            whole = read_account(inquiry, LAKE_FINDERS, counts=False)
+        else:
+            whole = read_account(inquiry)
+        account = _account_of_job(inquiry, whole, judged, changes, ingested)
         failed = inquiry.failures if account.dispositions else []
         # A name that is new in --accept covers only the causes that it has in this job.
         accepted_opens = [
@@ -86,31 +102,35 @@ def summarize(
         if failed or (account.dispositions and account.dispositions.delays.messages):
             questions = ["causes", "outages"] if failed else ["outages"]
             answers = answer_from_account(inquiry, account, questions, _MAX_CAUSES)
+        found = findings_of_account(inquiry, account)
+    # A job without a feed begins at its first put, and MQ can have recorded a failure before that.
+    outside = [
+        doubt
+        for doubt in stored_doubts(inquiry.whole_lake)
+        if not doubt.span.overlaps(inquiry.span)
+    ]
+    period_doubts = of_kind([*whole.doubts, *outside], *PERIOD_FINDERS)
     failures = list_failures(failed, account)
     delivery = FeedPeriod.of_load(changes.delivery)
     learning = inquiry.learning_senders.get(delivery.feed if delivery else "", ())
-    return Summary(account, answers.get("causes"), answers.get("outages"), failures, learning)
+    causes = answers.get("causes")
+    outages = answers.get("outages")
+    return Summary(account, found, period_doubts, causes, outages, failures, learning)
 
 
 def _account_of_job(
-    inquiry: Inquiry, judged: JudgedPuts, changes: Changes, ingested: str | None
+    inquiry: Inquiry, account: Account, judged: JudgedPuts, changes: Changes, ingested: str | None
 ) -> Account:
-    """Return the account of the job's puts, and store the doubts about all that it has changed.
+    """Select the doubts that the job reports, and store those about all that it has changed.
 
     Doubts about other times are added if they have appeared since the previous job, so that some
     verdict reports them. `ingested` is the name of the snapshot that the job has stored.
     """
-    # No put was routed, so there is nothing to count. Only doubts about the input are found.
-    if inquiry.only_runs:
-        account = read_account(inquiry, LAKE_FINDERS, counts=False)
-    else:
-        account = read_account(inquiry)
-
     earlier = inquiry.stored_doubts
     wider = _inquiry_of_changes(inquiry, changes)
     doubts = account.doubts if wider is inquiry else find_doubts(wider, is_stored=True)
     # Storing the doubts returns all of the lake's, each with the time when it was first found.
-    found_at = store_doubts(wider, doubts, _unjudged_before(wider, ingested))
+    found_at = store_doubts(wider, doubts, unjudged_before(wider, ingested))
 
     feed = FeedPeriod.of_load(changes.delivery)
     own_doubts = [
@@ -154,7 +174,7 @@ def _is_new(
 ) -> bool:
     """Return whether no verdict has reported a doubt. `earlier` are those from before this job."""
     # Other feeds' jobs do not report a doubt about this one. A lake's first job has no such time.
-    last_job = changes.feed_found_after if _feed_of(doubt) else changes.found_after
+    last_job = changes.feed_found_after if feed_of(doubt) else changes.found_after
     if last_job is None or found_at <= last_job:
         return False
     # A doubt's start depends on the period in which it was looked for, and moves as a hole fills.
@@ -176,7 +196,7 @@ def _precedes_puts(doubt: Doubt, account: Account) -> bool:
 
 def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
     """Return whether a doubt belongs in the verdict of a feed's job, or in that of another job."""
-    owner = _feed_of(doubt)
+    owner = feed_of(doubt)
     if not (feed and owner):
         return True
     deliveries = filter(None, map(FeedPeriod.of_load, changes.known_deliveries))
@@ -189,32 +209,3 @@ def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
         return not (doubt.kind == DoubtKind.FEED_GAP and is_other_gap)
     # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
     return all(delivery.feed != owner for delivery in deliveries)
-
-
-def _feed_of(doubt: Doubt) -> str:
-    """Return the name of the feed whose input a doubt is about; blank if it is not about one."""
-    if doubt.kind == DoubtKind.FEED_GAP:
-        return doubt.subject.partition("@")[0]
-    return doubt.subject.removeprefix(FEED_LABEL) if doubt.subject.startswith(FEED_LABEL) else ""
-
-
-def _unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
-    """Return an earlier period whose doubts have to be found again; None if there is none.
-
-    The job's capture, `ingested`, may show a change without saying when it was made. That puts the
-    results since the previous capture in doubt. The result is the part of that time before the
-    period of the verdict.
-    """
-    periods = snapshot_periods(inquiry.whole_lake).values()
-    by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
-    if not (by_next_snapshot and inquiry.span.since):
-        return None
-    # Take the period that the job's snapshot ends, or else the last one that has ended.
-    period = by_next_snapshot.get(ingested or "") or list(by_next_snapshot.values())[-1]
-    since = from_epoch_micros(period.start)
-    until = min(from_epoch_micros(period.end), inquiry.span.since)
-    # With a status in between, the previous definitions are older than the previous snapshot.
-    open_since = min((gap.since for gap in open_changes(inquiry)), default=since)
-    if open_since < min(since, inquiry.span.since):
-        return TimeSpan(open_since, inquiry.span.since)
-    return TimeSpan(since, until) if since < until else None

@@ -5,6 +5,7 @@ evaluated. A report's *subject* is the snapshot that it is about, and its `other
 of further snapshots that were checked with it.
 """
 
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import cache
@@ -13,14 +14,21 @@ import structlog
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.derived import apply_events
+from clwl_spark.lakehouse.findings.marks import mark_checked, read_unchecked
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
+from clwl_spark.lakehouse.intent import stored_intents
 from clwl_spark.lakehouse.job.alert import alert_of_validation
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.stored import refresh_doubts
 from clwl_spark.lakehouse.validate.evaluate import require_evaluated
 from clwl_spark.lakehouse.validate.gx_project import GxProject
-from clwl_spark.lakehouse.validate.results import GateScope, ValidationReport
+from clwl_spark.lakehouse.validate.kept_findings import (
+    keep_outcome_findings,
+    keep_snapshot_findings,
+)
+from clwl_spark.lakehouse.validate.results import GateScope, Subject, ValidationReport
+from clwl_spark.lakehouse.validate.suite_files import assertion_files
 from clwl_spark.lakehouse.validate.suites import load_gates
 from clwl_spark.lakehouse.validate.validate import (
     ValidationSettings,
@@ -120,14 +128,23 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
         # The gates read the stored doubts, which only the daily job has just brought up to date.
         if not request.is_daily:
             refresh_doubts(Inquiry(period))
+        unchecked = read_unchecked(context.lake)
         report = validate_outcomes(period.lake, settings)
+        times = keep_outcome_findings(period.lake, report, has_all_assertions=request.is_daily)
+        # A file of assertions stands in for those of the lake, which are then still to be checked.
+        has_others = assertion_files(request.project.suites) and stored_intents(context.lake)
+        if request.is_daily or not has_others:
+            mark_checked(context.lake, unchecked, times)
     elif request.observed:
         report = request.observed(period.lake, settings)
+        keep_outcome_findings(period.lake, report, has_all_assertions=False)
     else:
         if request.snapshot is None or request.with_unchecked:
             report = validate_unchecked(context.lake, settings, request.snapshot)
         else:
             report = validate_snapshot(context.lake, request.snapshot, settings)
+        if not request.is_daily:  # The job does this once it knows its puts.
+            keep_snapshot_findings(context.lake, report, has_all_assertions=False)
         # The events after a quarantined snapshot apply to the one before it, so the snapshots that
         # come from events are brought up to date.
         apply_events(context.lake)
@@ -136,6 +153,19 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
         "validated", subject=report.subject, status=report.status, seconds=report.seconds
     )
     return report
+
+
+def check_assertions_again(period: Context, request: GateRequest) -> bool:
+    """Store what the lake's assertions find in a period's outcomes; return False if it has none."""
+    settings = ValidationSettings(project=request.project, is_daily=True)
+    assertions = request.add_intent(settings, period).assertions if request.add_intent else None
+    if assertions is None:
+        return False
+    started = time.monotonic()
+    results = assertions.of_outcomes()
+    report = ValidationReport.of(Subject(GateScope.OUTCOMES, "outcomes"), results, started, ())
+    keep_outcome_findings(period.lake, report, has_all_assertions=True)
+    return True
 
 
 def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:

@@ -9,6 +9,7 @@ Every command and page that says whether a lake's messages arrived reads it.
 - `volumes`: the rule by which `missing_puts` compares hours with those of earlier weeks.
 - `tolerance`: the accepted failures and the share of rejected rows, which a verdict leaves out.
 - `faults`: the identity by which a failure is accepted.
+- `failures`: the failures by their fault, as new, known or accepted ones.
 - `stale`: from when the derived results are out of date.
 - `stored`: the table behind the view `doubts`.
 

@@ -52,6 +52,7 @@ UNDELIVERED: Final = "undelivered"
 """The subject of a BEFORE_FIRST_CAPTURE doubt about messages that may have arrived after all."""
 
 _PREMISES: Final = {
+    DoubtKind.ASSUMED_BINDING: "If DEFBIND applies",
     DoubtKind.UNSTATED_HANDLES: "If each put has its own open",
     DoubtKind.UNKNOWN_CHOICE: "If MQ chose as the simulation did",
 }

@@ -33,19 +33,6 @@ FIRST_HOP_ONLY: Final = Assessment(
 """The verdict of a run that has not counted final dispositions."""
 
 
-_QUIET_PERIOD: Final = Assessment(Verdict.OK, "this period has no puts, and none were expected.")
-
-
-class _FailedGate(Assessment):
-    """The verdict of a job whose messages arrive, but whose gates did not pass."""
-
-    __slots__ = ()
-
-    @property
-    def sentence(self) -> str:
-        return f"GATE FAILED: {self.summary}"
-
-
 class Rejections(NamedTuple):
     """The rejected puts by error, without duplicates. `text` is blank if all are tolerated."""
 
@@ -65,9 +52,6 @@ class Account:
         tolerated: the doubts that it leaves out.
         new_causes: the keys of the root causes that the previous job did not report.
         guessed_harm: the failures that `count_guessed_harm` finds.
-        failed_gates: a job's validations that did not pass. They cast no doubt on the counts.
-        assertion_verdict: that of the first of `failed_gates`, if it is about an assertion.
-        may_be_empty: a feed has delivered no puts, for days on which it need not have any.
     """
 
     period: CoveredPeriod = field(default_factory=CoveredPeriod)
@@ -80,27 +64,10 @@ class Account:
     tolerated: Sequence[Doubt] = ()
     new_causes: Collection[str] = ()
     guessed_harm: float = 0.0
-    failed_gates: Sequence[Doubt] = ()
-    assertion_verdict: Verdict | None = None
-    may_be_empty: bool = False
 
     @property
     def assessment(self) -> Assessment:
-        """Whether the messages arrive. OK needs some messages, no doubt and no failed gate."""
-        assessment = self._of_messages
-        if not self.failed_gates:
-            return assessment
-        gates = "; ".join(gate.detail for gate in self.failed_gates)
-        is_only_harm = self.assertion_verdict == Verdict.HARM and assessment.verdict != Verdict.HARM
-        if assessment.verdict != Verdict.OK and not is_only_harm:
-            return replace(assessment, summary=f"{assessment.summary} In addition, {gates}.")
-        summary = f"{gates}. Apart from that, {assessment.summary}"
-        if self.assertion_verdict:
-            return Assessment(self.assertion_verdict, summary, assessment.assumption)
-        return _FailedGate(Verdict.UNKNOWN, summary, assessment.assumption)
-
-    @property
-    def _of_messages(self) -> Assessment:
+        """Whether the messages arrive. OK needs some messages, and no doubt."""
         counted = self._counted
         doubts = _without_assumed_binding(self.doubts)
         assumes_binding = len(doubts) < len(self.doubts)
@@ -137,9 +104,7 @@ class Account:
         if self.failed:
             text = f"{self.failed:,} of {self.outcomes:,} puts fail, and {FIRST_HOP_ONLY.summary}"
             return Assessment(Verdict.HARM, text)
-        if self.outcomes:
-            return FIRST_HOP_ONLY
-        return _QUIET_PERIOD if self.may_be_empty else None
+        return FIRST_HOP_ONLY if self.outcomes else None
 
     def _apart_from_accepted(self) -> Assessment:
         """Return the verdict without the failures that --accept covers, and state their number."""
@@ -222,7 +187,7 @@ class Account:
         return {
             **(self.dispositions or DispositionCounts()).to_json(),
             **self.assessment.to_json(),
-            "doubts": json_list((*self.doubts, *self.failed_gates)),
+            "doubts": json_list(self.doubts),
             "tolerated": json_list(self.tolerated),
             "rejections": dict(self.rejections.by_error),
             "period": self.period.to_json(),

@@ -5,26 +5,39 @@ whenever doubts are stored. Those of PERIOD_FINDERS are found only for one perio
 ones of other periods have to be kept.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime
+from operator import itemgetter
+from typing import Final
 
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
 
-from clwl_spark.lakehouse.coverage.periods import SourcePeriod
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.coverage.periods import SourceKind, SourcePeriod
+from clwl_spark.lakehouse.events.periods import snapshot_periods
+from clwl_spark.lakehouse.findings.feed_days import times_of_spans
+from clwl_spark.lakehouse.findings.marks import mark_due
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
 from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS, PERIOD_FINDERS, find_doubts
-from clwl_spark.lakehouse.summary.unplaced import CHANGE_DOUBTS
+from clwl_spark.lakehouse.summary.unplaced import CHANGE_DOUBTS, open_changes
+from clwl_spark.rows import Row, group_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_arrow
-from clwl_spark.tables import STORED_COVERAGE, STORED_DOUBTS
+from clwl_spark.tables import SNAPSHOTS, STORED_COVERAGE, STORED_DOUBTS
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.account import FOUND_AT
+from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
+
+_MAKE_HARM_A_GUESS: Final = (DoubtKind.CAPTURE_GAP, DoubtKind.CAPTURES_STOPPED)
 
 
 def stored_doubts(lake: Lake) -> dict[Doubt, datetime]:
@@ -61,6 +74,7 @@ def store_doubts(
     if current != stored:
         rows = [asdict(doubt) | {FOUND_AT: found_at} for doubt, found_at in current.items()]
         table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_DOUBTS.name))
+        mark_due(lake, _changed_times(_of_days(stored), _of_days(current)))
         lake.overwrite(STORED_DOUBTS.name, table)
     store_coverage(lake, inquiry.coverage)
     return current
@@ -70,7 +84,35 @@ def store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
     """Replace the rows behind the view `coverage`."""
     rows = [period.to_row() for period in periods]
     table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_COVERAGE.name))
+    # A hole in the status can come to light days later. It is a doubt only where puts needed it.
+    before = lake.in_memory(STORED_COVERAGE.name).to_pylist()
+    mark_due(lake, _changed_times(_status_holes(before), _status_holes(rows)))
     lake.overwrite(STORED_COVERAGE.name, table)
+
+
+def _of_days(doubts: Iterable[Doubt]) -> Iterator[tuple[Hashable, TimeSpan]]:
+    """Yield the subject and the time of each doubt that a day's own findings depend on."""
+    for doubt in of_kind(doubts, *PERIOD_FINDERS, *_MAKE_HARM_A_GUESS):
+        yield (doubt.kind, doubt.qmgr, doubt.subject), doubt.span
+
+
+def _status_holes(rows: Iterable[Row]) -> Iterator[tuple[Hashable, TimeSpan]]:
+    for row in rows:
+        if row[c.KIND] == SourceKind.STATUS and not row["is_covered"]:
+            yield (row[c.SOURCE], row[c.CHANNEL] or ""), TimeSpan(row["since"], row["until"])
+
+
+def _changed_times(
+    before: Iterable[tuple[Hashable, TimeSpan]], after: Iterable[tuple[Hashable, TimeSpan]]
+) -> TimeRanges:
+    """Return the times that some subject has gained or lost."""
+    old, new = (group_by(pairs, itemgetter(0)) for pairs in (before, after))
+    changed = NEVER
+    for subject in {*old, *new}:
+        old_times = times_of_spans(span for _, span in old.get(subject, ()))
+        new_times = times_of_spans(span for _, span in new.get(subject, ()))
+        changed |= (old_times & ~new_times) | (new_times & ~old_times)
+    return changed
 
 
 def _all_doubts(
@@ -122,6 +164,39 @@ def refresh_doubts(inquiry: Inquiry) -> dict[Doubt, datetime]:
     # With `is_stored`, a check that fails raises its error, and so erases no stored doubt.
     doubts = find_doubts(inquiry, is_stored=True)
     return store_doubts(inquiry, doubts)
+
+
+def refresh_lake_doubts(context: Context) -> None:
+    """Store the doubts that need no puts, and those that the newest capture casts on its past."""
+    if not context.lake.exists(SNAPSHOTS.name):
+        return
+    refs = snapshot_catalog(context.lake).refs
+    newest = TimeSpan(from_epoch_micros(refs[-1].valid_from) if refs else None)
+    # With `only_runs` and no runs, the inquiry covers no puts, so it erases no doubt about any.
+    inquiry = Inquiry(context.during(newest), runs=(), only_runs=True)
+    store_doubts(inquiry, (), unjudged_before(inquiry, ingested=None))
+
+
+def unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
+    """Return an earlier period whose doubts have to be found again; None if there is none.
+
+    The job's capture, `ingested`, may show a change without saying when it was made. That puts the
+    results since the previous capture in doubt. The result is the part of that time before the
+    period of the verdict.
+    """
+    periods = snapshot_periods(inquiry.whole_lake).values()
+    by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
+    if not (by_next_snapshot and inquiry.span.since):
+        return None
+    # Take the period that the job's snapshot ends, or else the last one that has ended.
+    period = by_next_snapshot.get(ingested or "") or list(by_next_snapshot.values())[-1]
+    since = from_epoch_micros(period.start)
+    until = min(from_epoch_micros(period.end), inquiry.span.since)
+    # With a status in between, the previous definitions are older than the previous snapshot.
+    open_since = min((gap.since for gap in open_changes(inquiry)), default=since)
+    if open_since < min(since, inquiry.span.since):
+        return TimeSpan(open_since, inquiry.span.since)
+    return TimeSpan(since, until) if since < until else None
 
 
 def doubts_frame(spark: SparkSession, doubts: Sequence[Doubt]) -> DataFrame:

@@ -33,11 +33,12 @@ from clwl_spark.lakehouse.runs.runs import DONE, newest_run
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
-from clwl_spark.lakehouse.summary.guesses import count_guessed_harm
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
-from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import FINDERS, read_account
 from clwl_spark.lakehouse.summary.tolerance import Tolerance
+from clwl_spark.lakehouse.verdicts.doubts import finding_of_doubt
+from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
+from clwl_spark.lakehouse.verdicts.reading import read_verdict
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.paths.model import StoredCause
@@ -51,6 +52,7 @@ from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import GATE_RESULTS, MESSAGES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.tables.runs import NEW_MESSAGES, RESTATES
 from clwl_spark.tables.timestamps import (
     DAY,
@@ -66,6 +68,11 @@ from clwl_spark.version import __version__
 _MIB: Final = 2**20
 _MAX_CAUSES: Final = 50
 _PASSED: Final = "PASSED"
+_MAY_BE_TOLERATED: Final = (
+    DoubtKind.REJECTED_PUTS,
+    DoubtKind.REJECTED_RECORDS,
+    DoubtKind.RECORDED_FAILURES,
+)
 Labels = Mapping[str, str]
 
 
@@ -248,19 +255,19 @@ def _traffic_metrics(context: Context) -> tuple[CoveredPeriod, list[LakeMetric]]
     counts = read_counts(lake)
     puts = _current_puts(lake, counts)
     if puts is None:
-        return CoveredPeriod(lake.span), _metrics_without_puts(context, counts)
+        return CoveredPeriod(lake.span), _metrics_without_puts(context)
 
     covered_counts = counts if lake.span else puts.counts_from(lake, puts.since)
     inquiry = Inquiry(context)
     ends = _count_endings(covered_counts, inquiry)
     unrepaired_failures = _lasting_harm(inquiry, rule_set, puts, ends)
-    account = _account_of_puts(inquiry, puts, ends)
+    verdict = _verdict_on_puts(context, puts)
     last_day = TimeSpan(from_epoch_micros(puts.last - DAY))
-    recent_doubts = [doubt for doubt in account.doubts if doubt.span.overlaps(last_day)]
+    recent_doubts = [doubt for doubt in verdict.doubts if doubt.span.overlaps(last_day)]
     period = CoveredPeriod(lake.span, from_epoch_micros(puts.first), from_epoch_micros(puts.last))
     return period, [
         *_arrival_metrics(ends),
-        *_verdict_metrics(account),
+        *_verdict_metrics(context.during(_doubt_period(lake, puts)), verdict),
         _earlier_waiting_metric(lake, period),
         *_failure_metrics(recent_doubts, unrepaired_failures, inquiry.tolerance),
         _put_time_metric("first", puts.first),
@@ -288,7 +295,7 @@ def _current_puts(lake: Lake, counts: Counts) -> _CurrentPuts | None:
     return _CurrentPuts(spans, newest.snapshot_id, snapshots, since, first, newest.last)
 
 
-def _metrics_without_puts(context: Context, counts: Counts) -> list[LakeMetric]:
+def _metrics_without_puts(context: Context) -> list[LakeMetric]:
     """Return the traffic gauges for a period in which no message was routed.
 
     The verdict and the doubts are still reported, because missing traffic can itself be a doubt.
@@ -296,9 +303,7 @@ def _metrics_without_puts(context: Context, counts: Counts) -> list[LakeMetric]:
     # Report counts of zero only if the user asked for this period. Otherwise nothing was ever
     # routed.
     arrivals = _arrival_metrics(DispositionCounts()) if context.lake.span else []
-    # `counts=False` reads only the doubts.
-    account = read_account(Inquiry(context, known_counts=counts), counts=False)
-    return [*arrivals, *_verdict_metrics(account)]
+    return [*arrivals, *_verdict_metrics(context, read_verdict(context))]
 
 
 def _count_endings(counts: Counts, inquiry: Inquiry) -> DispositionCounts:
@@ -332,25 +337,22 @@ def _lasting_harm(
     return inquiry.failures_among(failures) if inquiry.tolerance.values else failures
 
 
-def _account_of_puts(inquiry: Inquiry, puts: _CurrentPuts, ends: DispositionCounts) -> Account:
-    """Return the verdict, doubts and accepted failures for the puts that the gauges cover.
+def _doubt_period(lake: Lake, puts: _CurrentPuts) -> TimeSpan:
+    """Return at least the last day of puts, or a new snapshot would hide a doubt that it leaves."""
+    return lake.span or TimeSpan(from_epoch_micros(min(puts.first, puts.last - DAY)))
 
-    `ends` says how those puts end, so only the doubts are read here (`counts=False`).
-    """
-    context = inquiry.context
-    # Look for doubts in at least the last day of puts. Otherwise a new snapshot would shorten the
-    # period, and hide a doubt that it did not resolve.
-    doubts_since = min(puts.first, puts.last - DAY)
-    doubt_period = context.lake.span or TimeSpan(from_epoch_micros(doubts_since))
-    account = read_account(Inquiry(context.during(doubt_period)), counts=False).with_counts(ends)
-    if account.doubts and account.assessment.verdict == Verdict.HARM:
-        covered = Inquiry(context.during(TimeSpan(from_epoch_micros(puts.first))))
-        account = replace(account, guessed_harm=count_guessed_harm(covered, account.doubts))
-    # The user has accepted no failures.
-    if not inquiry.tolerance.values:
-        return account
-    failures = inquiry.failures_among(ends.counts)
-    return replace(account, accepted=inquiry.tolerance.accepted(failures))
+
+def _verdict_on_puts(context: Context, puts: _CurrentPuts) -> PeriodVerdict:
+    """Return the published verdict on the puts that the gauges cover."""
+    covered = context.lake.span or TimeSpan(from_epoch_micros(puts.first))
+    verdict = read_verdict(context.during(covered))
+    doubt_period = _doubt_period(context.lake, puts)
+    if doubt_period == covered:
+        return verdict
+    doubts = read_verdict(context.during(doubt_period)).doubts
+    # A doubt's size and start depend on the period in which it is looked for.
+    others = [finding for finding in verdict.findings if finding.kind != FindingKind.DOUBT]
+    return replace(verdict, findings=others).with_findings(map(finding_of_doubt, doubts))
 
 
 def _earlier_waiting_metric(lake: Lake, period: CoveredPeriod) -> LakeMetric:
@@ -368,12 +370,13 @@ def _put_time_metric(which: str, micros: int) -> LakeMetric:
     return _gauge(name, f"The period's {which} put.", [Sample(micros / SECOND, {})])
 
 
-def _verdict_metrics(account: Account) -> list[LakeMetric]:
-    verdicts = _by_label("verdict", dict.fromkeys(Verdict, 0) | {account.assessment.verdict: 1})
+def _verdict_metrics(context: Context, verdict: PeriodVerdict) -> list[LakeMetric]:
+    verdicts = _by_label("verdict", dict.fromkeys(Verdict, 0) | {verdict.verdict: 1})
     # FINDERS has every kind of doubt, so that a kind without any still has a sample of 0.
-    by_kind = dict.fromkeys(FINDERS, 0) | Counter(doubt.kind for doubt in account.doubts)
+    by_kind = dict.fromkeys(FINDERS, 0) | Counter(doubt.kind for doubt in verdict.doubts)
     doubts = _by_label("kind", by_kind)
     # Tolerated doubts are those that the verdict leaves out. A doubt's size is its puts or records.
+    account = read_account(Inquiry(context), _MAY_BE_TOLERATED, counts=False)
     tolerated = sum_by((doubt.kind, doubt.size or 0) for doubt in account.tolerated)
     rows = _by_label("kind", tolerated)
     return [

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount
-from clwl_spark.lakehouse.job.failures import list_failures
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
+from clwl_spark.lakehouse.summary.failures import list_failures
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.tolerance import Tolerance
 from clwl_spark.mq.vocabulary import Disposition

@@ -1,0 +1,70 @@
+"""Keep the findings of gates and assertions, which no later step could derive again."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.lakehouse.findings.feed_days import times_of_spans
+from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.rows import group_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import GATE_FINDINGS
+from clwl_spark.time_options import ALL_TIME, TimeSpan
+
+_ORIGIN: Final = ("scope", "suite", "gate", "snapshot_id")
+
+
+class StoredFinding(NamedTuple):
+    """A row of `gate_findings`."""
+
+    scope: str
+    suite: str
+    gate: str
+    snapshot_id: str
+    finding: PeriodFinding
+
+    def during(self, times: TimeRanges) -> Iterator["StoredFinding"]:
+        """Yield the same finding for each range of some times."""
+        for span in times.spans():
+            yield self._replace(finding=self.finding.during(span))
+
+    def without(self, times: TimeRanges) -> Iterator["StoredFinding"]:
+        return self.during(TimeRanges.during(self.finding.span) & ~times)
+
+
+def read_gate_findings(lake: Lake) -> list[StoredFinding]:
+    """Return the stored findings, without those of snapshots that were dropped or replaced."""
+    if lake.memory is not None:
+        return []
+    stored = [
+        StoredFinding(*(row[name] for name in _ORIGIN), PeriodFinding.from_row(row))
+        for row in lake.in_memory(GATE_FINDINGS.name).to_pylist()
+    ]
+    if not any(each.snapshot_id for each in stored):
+        return stored
+    heads = snapshot_catalog(lake, or_empty=True).ordered
+    current = {"", *(head.snapshot_id for head in heads if not head.replaced_by)}
+    return [each for each in stored if each.snapshot_id in current]
+
+
+def write_gate_findings(lake: Lake, stored: Iterable[StoredFinding]) -> None:
+    """Replace all rows. A warning that every snapshot has stays one row."""
+    alike = group_by(stored, lambda each: each._replace(finding=each.finding.during(ALL_TIME)))
+    rows = [
+        {**dict(zip(_ORIGIN, joined, strict=False)), **joined.finding.to_row()}
+        for example, parts in alike.items()
+        for joined in example.during(times_of_spans(part.finding.span for part in parts))
+    ]
+    table = pa.Table.from_pylist(rows, lake.arrow_schema(GATE_FINDINGS.name))
+    lake.overwrite(GATE_FINDINGS.name, table)
+
+
+def expire_gate_findings(lake: Lake, before: datetime) -> None:
+    """Delete the findings that ended before the lake's oldest put."""
+    kept = TimeSpan(before)
+    stored = read_gate_findings(lake)
+    write_gate_findings(lake, (each for each in stored if each.finding.span.overlaps(kept)))

@@ -1,0 +1,160 @@
+"""Track which put times need their verdicts published, and which the gates have not checked.
+
+Both follow from `runs`, so a killed command cannot forget them. A mark has the last batch that was
+dealt with, and the other times that are left.
+"""
+
+from collections.abc import Iterable, Mapping
+from datetime import date, datetime
+from typing import Final, NamedTuple
+
+import pyarrow as pa
+
+from clwl_spark.lakehouse.findings.feed_days import span_of_day, times_of_spans
+from clwl_spark.lakehouse.runs.runs import finished_runs
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.rows import Row
+from clwl_spark.tables import LOADS, OBSERVED_ROUTES, VERDICT_MARKS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.loading import FIRST_RECORD, LAST_RECORD, UNLOADED_AT
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
+from clwl_spark.time_options import TimeSpan
+
+_DUE: Final = "DUE"
+_UNCHECKED: Final = "UNCHECKED"
+_PUBLISHED_BATCH: Final = "PUBLISHED_BATCH"
+_CHECKED_BATCH: Final = "CHECKED_BATCH"
+_RECORDS: Final = "RECORDS"
+_DIGEST: Final = "DIGEST"
+_VALUE: Final = "value"
+_BATCH: Final = "batch_id"
+_NO_BATCH: Final = -1
+
+
+class Outstanding(NamedTuple):
+    """Put times that something has yet to be done for, as of one state of the lake.
+
+    Attributes:
+        batch: the last finished batch.
+        records_at: when MQ's records were last loaded or unloaded.
+    """
+
+    times: TimeRanges
+    batch: int
+    records_at: datetime | None = None
+
+
+def mark_due(lake: Lake, times: TimeRanges) -> None:
+    """Have the findings of some put times derived again."""
+    if times:
+        _write_times(lake, _DUE, _read_times(lake, _DUE) | times)
+
+
+def mark_days_due(lake: Lake, days: Iterable[date]) -> None:
+    zone = lake_zone(lake)
+    mark_due(lake, times_of_spans(span_of_day(day, zone) for day in days))
+
+
+def read_due(lake: Lake) -> Outstanding:
+    """Return the put times whose published findings may be out of date."""
+    published = _read_batch(lake, _PUBLISHED_BATCH)
+    routed, batch = _routed_after(lake, _NO_BATCH if published is None else published)
+    times = _read_times(lake, _DUE) | routed
+
+    # A record of a failure can match no put, and then changes no other result.
+    seen_at = next((row["since"] for row in _rows(lake, _RECORDS)), None)
+    records_at = seen_at
+    for load in lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist():
+        changed_at = load[UNLOADED_AT] or load[c.LOADED_AT]
+        if changed_at and load[FIRST_RECORD] and (seen_at is None or changed_at > seen_at):
+            times |= TimeRanges.during(TimeSpan.including(load[FIRST_RECORD], load[LAST_RECORD]))
+            records_at = max(changed_at, records_at or changed_at)
+    return Outstanding(times, batch, records_at)
+
+
+def mark_published(lake: Lake, due: Outstanding | None, digests: Mapping[date, str]) -> None:
+    """Store a hash of each day's rows, and note that what was `due` is published."""
+    _write(lake, _DIGEST, [{_VALUE: f"{day} {digest}"} for day, digest in digests.items()])
+    if due is None:
+        return
+    _write_times(lake, _DUE, _read_times(lake, _DUE) & ~due.times)
+    _write(lake, _PUBLISHED_BATCH, [{_VALUE: str(due.batch)}])
+    _write(lake, _RECORDS, [{"since": due.records_at}] if due.records_at else [])
+
+
+def has_published(lake: Lake) -> bool:
+    return lake.memory is None and _read_batch(lake, _PUBLISHED_BATCH) is not None
+
+
+def read_digests(lake: Lake) -> dict[date, str]:
+    """Return the hash of each day's rows, as they were published."""
+    pairs = (row[_VALUE].split() for row in _rows(lake, _DIGEST))
+    return {date.fromisoformat(day): digest for day, digest in pairs}
+
+
+def read_unchecked(lake: Lake) -> Outstanding:
+    """Return the put times whose results have changed since the gates ran on them.
+
+    Until its first daily job or validation of outcomes, a lake has no gates to be out of date.
+    """
+    checked = _read_batch(lake, _CHECKED_BATCH)
+    routed, batch = _routed_after(lake, _NO_BATCH if checked is None else checked)
+    return Outstanding(NEVER if checked is None else _read_times(lake, _UNCHECKED) | routed, batch)
+
+
+def mark_checked(lake: Lake, unchecked: Outstanding, times: TimeRanges) -> None:
+    """Note that the gates have run on some times. `unchecked` was read before they began."""
+    _write_times(lake, _UNCHECKED, unchecked.times & ~times)
+    _write(lake, _CHECKED_BATCH, [{_VALUE: str(unchecked.batch)}])
+
+
+def expect_checks(lake: Lake) -> None:
+    """Let all later results count as unchecked until the gates have run on them."""
+    if _read_batch(lake, _CHECKED_BATCH) is None:
+        mark_checked(lake, read_unchecked(lake), NEVER)
+
+
+def mark_unchecked(lake: Lake, times: TimeRanges) -> None:
+    """Note that the results of some times have changed without a run."""
+    if times and _read_batch(lake, _CHECKED_BATCH) is not None:
+        _write_times(lake, _UNCHECKED, _read_times(lake, _UNCHECKED) | times)
+
+
+def put_times_of(runs: Iterable[Row]) -> TimeRanges:
+    """Return the put times that some rows of `runs` have routed. Unknown ones can be any."""
+    return times_of_spans(
+        TimeSpan.including(run[OLDEST_PUT_TIME], run[NEWEST_PUT_TIME])
+        for run in runs
+        if run["outcomes"]
+    )
+
+
+def _routed_after(lake: Lake, batch: int) -> tuple[TimeRanges, int]:
+    """Return the put times of the finished runs after a batch, and the last batch."""
+    runs = finished_runs(lake, "outcomes", OLDEST_PUT_TIME, NEWEST_PUT_TIME)
+    last = max((run[_BATCH] for run in runs), default=_NO_BATCH)
+    return put_times_of(run for run in runs if run[_BATCH] > batch), last
+
+
+def _rows(lake: Lake, kind: str) -> list[Row]:
+    return list(lake.in_memory(VERDICT_MARKS.name, c.KIND, [kind]).to_pylist())
+
+
+def _read_batch(lake: Lake, kind: str) -> int | None:
+    return next((int(row[_VALUE]) for row in _rows(lake, kind)), None)
+
+
+def _read_times(lake: Lake, kind: str) -> TimeRanges:
+    return times_of_spans(TimeSpan(row["since"], row["until"]) for row in _rows(lake, kind))
+
+
+def _write_times(lake: Lake, kind: str, times: TimeRanges) -> None:
+    _write(lake, kind, [{"since": span.since, "until": span.until} for span in times.spans()])
+
+
+def _write(lake: Lake, kind: str, rows: Iterable[Row]) -> None:
+    schema = lake.arrow_schema(VERDICT_MARKS.name)
+    table = pa.Table.from_pylist([{**row, c.KIND: kind} for row in rows], schema)
+    lake.replace(VERDICT_MARKS.name, table, c.KIND, [kind])

@@ -1,0 +1,174 @@
+"""Recover the failed gates of earlier jobs, so that their days are not published as OK.
+
+`gate_results` does not say which puts a validation has checked. The journal says which puts each
+job has reported, and a job's validations are the last ones before its report.
+"""
+
+import json
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, tzinfo
+from operator import itemgetter
+from typing import NamedTuple
+
+from clwl_spark.lakehouse.findings import marks
+from clwl_spark.lakehouse.findings.gates import write_gate_findings
+from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
+from clwl_spark.lakehouse.migrations.upgrade import Upgrade
+from clwl_spark.lakehouse.runs.runs import finished_runs
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.validate.kept_findings import (
+    keep_outcome_findings,
+    keep_snapshot_findings,
+)
+from clwl_spark.lakehouse.validate.results import (
+    GateFinding,
+    GateResult,
+    GateScope,
+    GateVerdict,
+    Severity,
+    ValidationReport,
+)
+from clwl_spark.rows import Row, group_by
+from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS, JOB_JOURNAL
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.findings import FindingKind, FindingSeverity
+from clwl_spark.tables.gates import ASSERTION_SUITE, JUDGED_AT, REPORT
+from clwl_spark.tables.loading import LOAD_ID
+from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME, RESTATES
+
+
+class _Job(NamedTuple):
+    reported_at: datetime
+    times: TimeRanges
+    feed: str | None
+    last_batch: int
+
+
+def recover_gate_findings(upgrade: Upgrade) -> None:
+    """Store the failures that the last run of each gate has found, and which puts were checked."""
+    lake = upgrade.lake
+    if marks.has_published(lake):
+        return
+    jobs = list(_jobs(lake))
+    reports = list(_validations(lake))
+    job_times = [job.reported_at for job in jobs]
+    last_before = {
+        bisect_left(job_times, report.judged_at): report
+        for report in reports
+        if report.scope == GateScope.OUTCOMES
+    }
+    with lake.deferring_commits():
+        write_gate_findings(lake, [])
+        has_failures = False
+        for report in reports:
+            # A validation without failures can only replace earlier ones.
+            has_failures |= any(result.verdict != GateVerdict.PASSED for result in report.results)
+            if not has_failures:
+                continue
+            position = bisect_left(job_times, report.judged_at)
+            if report.scope == GateScope.TOPOLOGY:
+                own = jobs[position].times if position < len(jobs) else NEVER
+                keep_snapshot_findings(lake, report, has_all_assertions=False, job=own)
+            elif report.scope == GateScope.OUTCOMES:
+                # A repeated job adds no report, and has checked the puts of the one before it.
+                is_own = position < len(jobs) and last_before[position] is report
+                job = jobs[position if is_own else max(position - 1, 0)] if jobs else None
+                _keep(lake, report, job)
+
+        if jobs or last_before:
+            is_validated_since = len(jobs) in last_before
+            batch = max((job.last_batch for job in jobs), default=-1)
+            checked = marks.read_unchecked(lake) if is_validated_since else None
+            marks.mark_checked(lake, checked or marks.Outstanding(NEVER, batch), NEVER)
+
+
+def _keep(lake: Lake, report: ValidationReport, job: _Job | None) -> None:
+    if job is None:
+        keep_outcome_findings(lake, report, has_all_assertions=False)
+    elif job.times:
+        results = []
+        for result in report.results:
+            findings = tuple(replace(each, feed=job.feed) for each in result.found.findings)
+            results.append(replace(result, found=replace(result.found, findings=findings)))
+        report = replace(report, results=tuple(results))
+        keep_outcome_findings(lake.during(job.times.hull), report, has_all_assertions=False)
+
+
+def _jobs(lake: Lake) -> Iterator[_Job]:
+    runs = finished_runs(lake, "outcomes", RESTATES, OLDEST_PUT_TIME, NEWEST_PUT_TIME)
+    entries = lake.in_memory(JOB_JOURNAL.name, c.KIND, ["REPORTED"]).sort_by("entry_id").to_pylist()
+    for entry in entries[1:]:  # The first only opens the journal.
+        own = [
+            run for run in runs if entry["first_batch"] <= run["batch_id"] <= entry["last_batch"]
+        ]
+        delivery = FeedPeriod.of_load(entry[LOAD_ID])
+        ordinary = [run for run in own if not run[RESTATES]]
+        times = delivery.times if delivery else marks.put_times_of(ordinary or own)
+        feed = delivery.feed if delivery else None
+        yield _Job(entry["recorded_at"], times, feed, entry["last_batch"])
+
+
+def _validations(lake: Lake) -> Iterator[ValidationReport]:
+    """Yield the stored validations, oldest first. A gate that only warns counts as passed."""
+    names = [column.name for column in GATE_RESULTS.without_columns(REPORT, "why")]
+    results = lake.in_memory(GATE_RESULTS.name, names=names).sort_by(JUDGED_AT).to_pylist()
+    failed = {
+        row["validation_id"]
+        for row in results
+        if row["suite"] == ASSERTION_SUITE and row["failing"]
+    }
+    rows = lake.in_memory(GATE_FAILURES.name, "validation_id", sorted(failed)).to_pylist()
+    failures = group_by(rows, itemgetter("validation_id", "gate"))
+    zone = lake_zone(lake)
+    for validation_id, own in group_by(results, itemgetter("validation_id")).items():
+        first = own[0]
+        yield ValidationReport(
+            validation_id,
+            GateScope(first["scope"]),
+            first[c.SNAPSHOT_ID] or "outcomes",
+            first[JUDGED_AT],
+            tuple(
+                _result(row, failures.get((validation_id, row["gate"]), ()), zone) for row in own
+            ),
+        )
+
+
+def _result(row: Row, failures: Sequence[Row], zone: tzinfo) -> GateResult:
+    is_error = row["severity"] == Severity.ERROR
+    breaches = failures if row["suite"] == ASSERTION_SUITE else ()
+    found = GateFinding(
+        failing=(row["failing"] or 0) if is_error else 0,
+        error=row[c.ERROR] or "",
+        findings=tuple(_breach(row["gate"], failure, zone) for failure in breaches),
+    )
+    texts = {"title": row["title"] or "", "why": "", "remedy": row["remedy"] or ""}
+    return GateResult(row["gate"], row["suite"], "", Severity.ERROR, found, "", 0.0, **texts)
+
+
+def _breach(assertion: str, failure: Row, zone: tzinfo) -> PeriodFinding:
+    """Convert a failing row of an assertion. Release 2.0 stored its verdict only in words."""
+    cells = json.loads(failure["failing_row"])
+    detail = failure["detail"].removesuffix(".")
+    is_open = detail.startswith("cannot be evaluated")
+    return PeriodFinding(
+        key=f"assertion:{assertion}",
+        kind=FindingKind.ASSERTION,
+        severity=FindingSeverity.UNKNOWN if is_open else FindingSeverity.HARM,
+        text=f"the assertion {assertion} did not hold: {detail}.",
+        since=_hour(cells.get("since"), zone),
+        until=_hour(cells.get("until"), zone),
+        subject=assertion,
+    )
+
+
+def _hour(text: str | None, zone: tzinfo) -> datetime | None:
+    """Parse a local time such as `2026-11-03 09:00 CET`."""
+    if not text:
+        return None
+    local, _, _ = text.rpartition(" ")
+    return datetime.fromisoformat(local).replace(tzinfo=zone).astimezone(UTC)

@@ -1,0 +1,209 @@
+"""Turn the results of gates into findings, and store them in place of those of their last run.
+
+A gate's finding stays until its suite runs on the same puts or the same snapshot again. So a job
+without the user's gates erases nothing, while a gate that was turned off or removed is forgotten.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import Final
+
+from clwl_spark.lakehouse.findings.feed_days import (
+    FeedDay,
+    read_feed_days,
+    span_of_day,
+    times_of_spans,
+)
+from clwl_spark.lakehouse.findings.gates import (
+    StoredFinding,
+    read_gate_findings,
+    write_gate_findings,
+)
+from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.validate.results import (
+    GateResult,
+    GateScope,
+    GateVerdict,
+    Severity,
+    ValidationReport,
+)
+from clwl_spark.mq.text.plurals import counted
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables.findings import FindingKind, FindingSeverity
+from clwl_spark.tables.gates import ASSERTION_SUITE
+from clwl_spark.tables.timestamps import FIRST
+
+_REPORTED_OTHERWISE: Final = frozenset(
+    f"outcomes.{name}" for name in ("arrived", "doubts", "reasons", "rejected", "stale", "waiting")
+)
+"""These warnings only repeat the findings about the messages."""
+
+
+def findings_of(result: GateResult, report: ValidationReport) -> Sequence[PeriodFinding]:
+    """Return what a gate has found. It quotes no row, because alerts and analysts get it."""
+    found = result.found
+    if found.findings or result.verdict == GateVerdict.PASSED:
+        return found.findings
+    is_snapshot = report.scope == GateScope.TOPOLOGY
+    subject = f"snapshot {report.subject}" if is_snapshot else "the outcomes"
+    finding = PeriodFinding(
+        key=f"gate:{result.gate}",
+        kind=FindingKind.GATE,
+        severity=FindingSeverity.UNKNOWN,
+        text=f"{subject} did not pass the gate {result.gate}.",
+        subject=result.gate,
+        actual=float(found.failing),
+        upper_limit=0.0,
+        unit="rows",
+        fix=result.remedy,
+    )
+    if found.error:
+        text = f"the gate {result.gate} could not be evaluated on {subject}."
+        return [replace(finding, text=text, actual=None, fix="See its error in gate_results")]
+    if result.severity == Severity.ERROR:
+        return [finding]
+    if result.gate in _REPORTED_OTHERWISE:
+        return []
+    text = f"the gate {result.gate} warns of {counted(found.failing, 'row')}: {result.title}"
+    return [replace(finding, severity=FindingSeverity.WARN, text=f"{text.removesuffix('.')}.")]
+
+
+def keep_outcome_findings(
+    period: Lake, report: ValidationReport, *, has_all_assertions: bool
+) -> TimeRanges:
+    """Store the findings of a validation of a lake's period, and return the times that it covers.
+
+    With `has_all_assertions`, an assertion without a result was withdrawn.
+    """
+    found = [(gate, finding) for gate in report.results for finding in findings_of(gate, report)]
+    times = TimeRanges.during(period.span)
+    days = read_feed_days(period) if found or period.leaves_out_puts else []
+    if period.leaves_out_puts:
+        zone = lake_zone(period)
+        times &= times_of_spans(span_of_day(day.put_date, zone) for day in days)
+    new = [
+        StoredFinding(report.scope, gate.suite, gate.gate, "", placed)
+        for gate, finding in found
+        for placed in _placed(finding, gate, days)
+    ]
+
+    has_run = _test_of_rerun(report, has_all_assertions=has_all_assertions)
+    kept: list[StoredFinding] = []
+    for old in read_gate_findings(period):
+        replaced = NEVER
+        if has_run(old):
+            replaced = times
+            if old.suite == ASSERTION_SUITE:
+                # Assertions check all feeds, and the whole of each hour that the period touches.
+                replaced |= times_of_spans(
+                    each.finding.span for each in new if each.finding.key == old.finding.key
+                )
+            elif period.leaves_out_puts and all(day.feed != old.finding.feed for day in days):
+                replaced = NEVER
+        kept += old.without(replaced)
+    write_gate_findings(period, [*kept, *new])
+    return times
+
+
+def _placed(
+    finding: PeriodFinding, gate: GateResult, days: Sequence[FeedDay]
+) -> Iterator[PeriodFinding]:
+    """Yield a finding that has no times of its own for each day and feed that was checked."""
+    if finding.span:
+        yield finding
+        return
+    own = [day for day in days if finding.concerns(day.feed)]
+    # Many gates say which days fail.
+    named = {str(row.get("day"))[:10] for row in gate.found.rows}
+    if len(gate.found.rows) == gate.found.failing and named <= {str(day.put_date) for day in own}:
+        own = [day for day in own if not named or str(day.put_date) in named]
+    for day in own:
+        yield replace(finding.during(day.span), feed=day.feed)
+
+
+def keep_snapshot_findings(
+    lake: Lake,
+    report: ValidationReport,
+    *,
+    has_all_assertions: bool,
+    job: TimeRanges = NEVER,
+    ingested: str | None = None,
+) -> None:
+    """Store the findings of a validation of snapshots, for the time that each is in force.
+
+    Args:
+        job: the times of a job's puts. A failure counts for those, and not for the next night's.
+        ingested: the job's own snapshot, whose failure counts even if it follows the puts.
+    """
+    periods = _capture_periods(lake)
+    stored = read_gate_findings(lake)
+    for each in sorted((report, *report.others), key=attrgetter("judged_at")):
+        period = periods.get(each.subject, NEVER)
+        failing = (period & job) or (job if each.subject == ingested else NEVER) or period
+        new: list[StoredFinding] = []
+        for gate in each.results:
+            for finding in findings_of(gate, each):
+                fails = finding.severity in (FindingSeverity.HARM, FindingSeverity.UNKNOWN)
+                origin = (GateScope.TOPOLOGY, gate.suite, gate.gate, each.subject if fails else "")
+                new += StoredFinding(*origin, finding).during(failing if fails else period)
+
+        has_run = _test_of_rerun(each, has_all_assertions=has_all_assertions)
+        still_failing = {_identity(row.finding) for row in new if row.snapshot_id}
+        kept: list[StoredFinding] = []
+        for old in stored:
+            replaced = NEVER
+            if has_run(old):
+                if not old.snapshot_id:
+                    replaced = period
+                elif old.snapshot_id != each.subject:
+                    replaced = job & ~periods.get(old.snapshot_id, NEVER)
+                else:
+                    replaced = failing if _identity(old.finding) in still_failing else ALWAYS
+            # A finding that had no end lasts only until the next snapshot.
+            is_earlier = TimeRanges.during(old.finding.span).start < period.start
+            if old.scope == GateScope.TOPOLOGY and old.finding.until is None and is_earlier:
+                replaced |= period
+            kept += old.without(replaced)
+        stored = [*kept, *new]
+    write_gate_findings(lake, stored)
+
+
+def _identity(finding: PeriodFinding) -> tuple[str, FindingSeverity, bool]:
+    return finding.key, finding.severity, finding.is_accepted
+
+
+def _capture_periods(lake: Lake) -> dict[str, TimeRanges]:
+    """Return the time from each snapshot's start until the next capture's."""
+    periods = {}
+    end = END
+    next_capture = END
+    for head in reversed(snapshot_catalog(lake, or_empty=True).ordered):
+        start = FIRST if head.valid_from is None else head.valid_from
+        end = next_capture if start < next_capture else end
+        periods[head.snapshot_id] = TimeRanges.of([(start, end)])
+        # A snapshot that is stored as changes continues the capture before it.
+        if head.changed_tables is None:
+            next_capture = start
+    return periods
+
+
+def _test_of_rerun(
+    report: ValidationReport, *, has_all_assertions: bool
+) -> Callable[[StoredFinding], bool]:
+    """Return a test of whether a validation has run the gate of a stored finding again."""
+    suites = {result.suite for result in report.results}
+    gates = {result.gate for result in report.results}
+
+    def has_run(old: StoredFinding) -> bool:
+        if old.scope != report.scope or old.gate in report.skipped:
+            return False
+        # All files of assertions share one suite.
+        if old.suite == ASSERTION_SUITE:
+            return has_all_assertions or old.gate in gates
+        return old.suite in suites
+
+    return has_run

@@ -1,0 +1,280 @@
+"""The job, its alert, the pages and plain SQL give one verdict, and a stored OK is never false."""
+
+import json
+import shutil
+from contextlib import chdir
+from datetime import date, timedelta
+from pathlib import Path
+from typing import NamedTuple
+
+import pandas as pd
+import pytest
+from deltalake import DeltaTable
+from support.lakes.lake_rows import stored_rows
+
+import clwl_spark as cw
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.verdicts.reading import read_verdict
+from clwl_spark.time_options import TimeSpan
+
+pytestmark = pytest.mark.full
+
+MONDAY, TUESDAY, WEDNESDAY, THURSDAY, FRIDAY, SATURDAY = (
+    date(2026, 3, 2) + timedelta(days=number) for number in range(6)
+)
+INTENT = """
+assertions:
+  - load(LON1) <= 40 per hour
+  - share(ORDERS to LON1) between 45% and 55%
+  - share(ORDERS to LON2) between 45% and 55%
+"""
+NO_AUDITS = """
+suite: ours
+rules:
+  - id: no-audits
+    title: Nothing is put to AUDIT
+    why: It is retired.
+    remedy: Stop the application.
+    sql: SELECT object_name AS detail FROM messages WHERE object_name = 'AUDIT'
+"""
+
+
+def topology(day, down=None):
+    """SHOP sends ORDERS to LON1 and LON2, and AUDIT to LON2. `down` has the hours LON2 is out."""
+    start = f"{day}T00:00Z"
+    qmgrs = ["SHOP", "LON1", "LON2"]
+    statuses = {0: "RUNNING"} | dict(zip(down or (), ("RETRYING", "RUNNING"), strict=False))
+    queues = {"qmgr": ["LON1", "LON2", "LON2"], "queue": ["ORDERS", "ORDERS", "AUDIT"]}
+    queues["qtype"] = "QLOCAL"
+    senders = {"qmgr": "SHOP", "channel": ["TO.LON1", "TO.LON2"], "remote_qmgr": qmgrs[1:]}
+    return {
+        "queue_managers": pd.DataFrame({"qmgr": qmgrs, "at": start}),
+        "cluster_channels": pd.DataFrame(
+            {"qmgr": qmgrs, "channel": [f"TO.{x}" for x in qmgrs], "cluster": "UK", "at": start}
+        ),
+        "queues": pd.DataFrame(queues).assign(cluster="UK", defbind="NOTFIXED", at=start),
+        "channel_status": pd.concat(
+            pd.DataFrame(senders).assign(
+                chltype="CLUSSDR", status=["RUNNING", status], at=f"{day}T{hour:02}:00Z"
+            )
+            for hour, status in statuses.items()
+        ),
+    }
+
+
+def puts(day, name="ORDERS", count=240, hour=8, minutes=1):
+    times = pd.date_range(f"{day}T{hour:02}:00:30Z", periods=count, freq=f"{minutes}min")
+    return pd.DataFrame({"qmgr": "SHOP", "object_name": name, "put_time": times})
+
+
+def job(lake, day, *records, down=None, feed="orders", **options):
+    rows = pd.concat(records or [puts(day)])
+    return lake.daily(
+        topology(day, down), rows, feed=feed, period=day, as_of="at", time_zone="UTC", **options
+    )
+
+
+def stored(lake, table, day=None):
+    """Read a table as a program without clwl does."""
+    rows = stored_rows(Path(lake.tables.root), table).to_pylist()
+    return [row for row in rows if day in (None, row["put_date"])]
+
+
+def verdicts(lake, feed="orders"):
+    rows = stored(lake, "verdicts")
+    return {row["put_date"]: row["verdict"] for row in rows if row["feed"] == feed}
+
+
+def read(lake, since, until, feed=None):
+    period = lake.tables.during(TimeSpan.parse(str(since), str(until)))
+    return read_verdict(Context(period, lake.settings), feed)
+
+
+class Night(NamedTuple):
+    document: dict
+    text: str
+    alert: dict | None
+
+
+@pytest.fixture(scope="module")
+def week(spark, tmp_path_factory):
+    """A healthy night, an outage with an overload, refused puts, a failed gate and a doubt."""
+    folder = tmp_path_factory.mktemp("week")
+    nights = {}
+    with chdir(folder), cw.lake(folder / "lake", spark=spark, create=True) as lake:
+        Path("intent.yml").write_text(INTENT)
+        Path("ours.yml").write_text(NO_AUDITS)
+
+        def run(day, *others, gates=("intent.yml",), **options):
+            alert = Path(f"{day}.json")
+            command = f"sh -c 'cat > {alert}'"
+            result = job(lake, day, puts(day), *others, gates=gates, on_failure=command, **options)
+            sent = json.loads(alert.read_text()) if alert.exists() else None
+            nights[day] = Night(result.to_json(), str(result), sent)
+
+        run(MONDAY)
+        run(TUESDAY, puts(TUESDAY, "AUDIT", 7, hour=9), down=(9, 11))
+        run(WEDNESDAY, puts(WEDNESDAY, "TYPO", 5, hour=10))
+        run(THURSDAY, puts(THURSDAY, "AUDIT", 3), gates=("intent.yml", "ours.yml"))
+        run(FRIDAY, puts(FRIDAY, count=2).assign(bind="sometimes"))
+        yield lake, nights
+
+
+@pytest.fixture
+def lake(week, spark, tmp_path):
+    folder = Path(week[0].tables.root).parent
+    shutil.copytree(folder, tmp_path / "copy")
+    with chdir(tmp_path / "copy"), cw.lake(tmp_path / "copy/lake", spark=spark) as copy:
+        yield copy
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("day", "verdict", "kind", "figure", "messages"),
+    [
+        (MONDAY, "ok", None, None, 240),
+        (TUESDAY, "harm", "assertion", 60, 247),
+        (WEDNESDAY, "harm", "undelivered", 5, 245),
+        (THURSDAY, "unknown", "gate", 3, 243),
+        (FRIDAY, "unknown", "doubt", 2, 240),
+    ],
+    ids=str,
+)
+def test_every_reader_has_the_jobs_verdict_and_figures(week, day, verdict, kind, figure, messages):
+    lake, nights = week
+    document, text, alert = nights[day]
+    (row,) = stored(lake, "verdicts", day)
+    page = read(lake, day, day + timedelta(days=1)).to_json()
+
+    assert (row["feed"], row["messages"], row["arrived"]) == (
+        "orders",
+        messages,
+        document["progress"]["arrived"],
+    )
+    assert row["verdict"] == document["verdict"] == page["verdict"] == verdict
+    assert row["headline"] == page["headline"]
+    assert page["counts"]["messages"] == messages
+    assert " ".join(text.split()).partition(": ")[2].startswith(document["headline"])
+    if kind is None:
+        assert alert is None
+        return
+
+    worst = document["findings"][0]
+    assert (worst["kind"], worst["severity"], worst["actual"]) == (kind, verdict, figure)
+    assert (alert["verdict"], alert["findings"][0]) == (verdict, worst)
+    for findings in (stored(lake, "findings", day), page["episodes"][0]["findings"]):
+        (same,) = (each for each in findings if each["key"] == worst["key"])
+        for column in ("severity", "actual", "upper_limit", "host", "cause", "text"):
+            assert same[column] == worst[column], column
+
+
+@pytest.mark.core
+def test_an_outage_is_one_episode_with_all_that_it_did(week):
+    lake, nights = week
+    rows = [row for row in stored(lake, "findings", TUESDAY) if row["kind"] != "gate"]
+    assert {row["episode"] for row in rows} == {"unreachable:LON2 since 2026-03-03T09:00:00Z"}
+    assert sorted(row["kind"] for row in rows) == [*["assertion"] * 3, "change", "late"]
+    assert [row["actual"] for row in rows if row["kind"] == "late"] == [7]
+
+    document, text, alert = nights[TUESDAY]
+    for fact in ("LON1", "60", "09:00", "40", "LON2 was unreachable from 09:00 to 11:00"):
+        assert fact in document["headline"]
+        assert fact in alert["verdict_text"]
+    # It is named in the headline, and above its effects.
+    assert " ".join(text.split()).count("LON2 was unreachable") == 2
+
+
+@pytest.mark.core
+@pytest.mark.parametrize(
+    ("since", "until", "verdict", "messages"),
+    [
+        (MONDAY, SATURDAY, "harm", 1215),
+        (f"{TUESDAY}T08:00Z", f"{TUESDAY}T09:00Z", "ok", 60),
+        (f"{TUESDAY}T10:15Z", f"{TUESDAY}T10:20Z", "harm", 5),
+        (f"{TUESDAY}T11:00Z", f"{WEDNESDAY}T10:00Z", "ok", 180),
+        (f"{WEDNESDAY}T10:03Z", THURSDAY, "harm", 119),
+        ("2026-02-01", MONDAY, "unknown", 0),
+    ],
+    ids=str,
+)
+def test_a_period_need_not_be_a_day(week, since, until, verdict, messages):
+    found = read(week[0], since, until)
+    assert (found.verdict, found.counts.messages) == (verdict, messages)
+
+
+@pytest.mark.slow
+def test_a_gates_finding_stays_until_that_gate_runs_again(lake):
+    records = (puts(THURSDAY), puts(THURSDAY, "AUDIT", 3))
+    assert job(lake, THURSDAY, *records).verdict == verdicts(lake)[THURSDAY] == "unknown"
+
+    Path("ours.yml").write_text(NO_AUDITS.replace("'AUDIT'", "'OTHER'"))
+    assert job(lake, THURSDAY, *records, gates="ours.yml").verdict == "ok"
+    assert verdicts(lake)[THURSDAY] == "ok"
+
+
+@pytest.mark.slow
+def test_a_day_is_unknown_until_its_new_puts_are_routed_and_checked(lake):
+    before = verdicts(lake)
+    lake.ingest(topology(SATURDAY), as_of="at")
+    lake.load(puts(SATURDAY, count=400, minutes=0.5), feed="orders", period=SATURDAY)
+    assert verdicts(lake) == {**before, SATURDAY: "unknown"}
+    lake.route()
+    assert verdicts(lake) == {**before, SATURDAY: "unknown"}
+    lake.validate(outcomes=True, since=SATURDAY)
+    assert verdicts(lake) == {**before, SATURDAY: "harm"}
+
+
+@pytest.mark.slow
+def test_correcting_one_day_leaves_the_verdicts_of_the_others(lake):
+    before = verdicts(lake)
+    assert job(lake, MONDAY, puts(MONDAY, count=241)).verdict == "ok"
+    assert verdicts(lake) == before
+
+
+@pytest.mark.slow
+def test_each_feed_has_its_own_verdict_and_keeps_what_it_has_accepted(lake):
+    typos = (puts(WEDNESDAY), puts(WEDNESDAY, "TYPO", 5, hour=10))
+    assert job(lake, WEDNESDAY, *typos, accept="TYPO").verdict == "ok"
+    other = job(lake, WEDNESDAY, puts(WEDNESDAY, "GONE", 2, hour=9), feed="other")
+    assert other.verdict == "harm"
+
+    rows = {row["feed"]: row for row in stored(lake, "verdicts", WEDNESDAY)}
+    counts = {feed: (row["verdict"], row["failed"], row["accepted"]) for feed, row in rows.items()}
+    assert counts == {"orders": ("ok", 5, 5), "other": ("harm", 2, 0)}
+    assert read(lake, WEDNESDAY, THURSDAY, "orders").verdict == "ok"
+    assert read(lake, WEDNESDAY, THURSDAY).verdict == "harm"
+
+    assert job(lake, WEDNESDAY, *typos).verdict == verdicts(lake)[WEDNESDAY] == "harm"
+
+
+@pytest.mark.slow
+def test_a_day_that_a_feed_has_skipped_is_unknown_until_it_is_delivered(lake):
+    skipped = SATURDAY + timedelta(days=2)
+    for day in (SATURDAY, SATURDAY + timedelta(days=1), skipped + timedelta(days=1)):
+        job(lake, day)
+    assert verdicts(lake)[skipped] == "unknown"
+    job(lake, skipped)
+    assert verdicts(lake)[skipped] == "ok"
+
+
+@pytest.mark.slow
+def test_the_next_writer_repairs_a_kill_and_another_programs_change(lake, monkeypatch):
+    expected = {**verdicts(lake), MONDAY: "harm"}
+    write = Lake.replace_days
+
+    def killed_before_verdicts(self, table, *arguments):
+        if table == "verdicts":
+            raise KeyboardInterrupt
+        write(self, table, *arguments)
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        patch.setattr(Lake, "replace_days", killed_before_verdicts)
+        job(lake, MONDAY, puts(MONDAY), puts(MONDAY, "TYPO", 1))
+    assert read(lake, MONDAY, TUESDAY).verdict == "harm"
+
+    DeltaTable(Path(lake.tables.root, "findings")).delete("kind = 'assertion'")
+    assert read(lake, TUESDAY, WEDNESDAY).verdict == "harm"
+    lake.route()
+    assert verdicts(lake) == expected
+    assert "assertion" in {row["kind"] for row in stored(lake, "findings", TUESDAY)}
