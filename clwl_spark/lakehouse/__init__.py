@@ -19,6 +19,8 @@ The steps share:
     stored_snapshots   writing and listing snapshots
     runs               what has been routed, what is pending, and the routing state
     counts             the routed messages by path and time
+    answers            derives a day's `traffic`, `host_load` and `host_shares` from the counts
+    publish            replaces the days that are out of date in those tables
     coverage           the periods that each kind of input covers
     choice_changes     the changes that moved messages to other hosts
 

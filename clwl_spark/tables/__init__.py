@@ -51,6 +51,7 @@ from clwl_spark.tables.loading import (
     TIMELINE_GAPS,
     UNIT_ENDS,
 )
+from clwl_spark.tables.published import DAY_TABLES, FINAL_COUNTS, PUBLISHED_MARKS, STRETCHES
 from clwl_spark.tables.routing import (
     MESSAGES,
     OUTCOMES,
@@ -166,6 +167,8 @@ TABLES: Final[dict[str, Table]] = {
         PATH_COUNTS,
         COUNT_MARKS,
         *HELD_TABLES,
+        *DAY_TABLES,
+        PUBLISHED_MARKS,
         FINDINGS,
         VERDICTS,
         GATE_FINDINGS,
@@ -229,6 +232,7 @@ _INTERNAL_IN_LEDGER: Final = (
     JOB_JOURNAL,
     KEPT_COLUMNS,
     LAKE_PROPERTIES,
+    PUBLISHED_MARKS,
     SNAPSHOT_REPLACEMENTS,
     STATUS_SAVES,
     STORED_COVERAGE,
@@ -248,6 +252,7 @@ INTERNAL: Final = frozenset(
         CLOSED_HANDLES,
         COUNTER_READINGS,
         FAILED_STARTS,
+        FINAL_COUNTS,
         OPEN_HANDLES,
         PATH_COUNTS,
         PATHS,
@@ -257,6 +262,7 @@ INTERNAL: Final = frozenset(
         ROUTER_MEMORY,
         SAVED_STATES,
         SNAPSHOT_RESETS,
+        STRETCHES,
         UNIT_ENDS,
     )
 )

@@ -177,7 +177,7 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     """Wrap a command: check the catalog schema, send OpenLineage events, then free cached rows.
 
     If the command creates its own tables, a missing schema is created. If it writes to a lake of an
-    older format, that is upgraded first.
+    older format, that is upgraded first. The days that a writer has changed are published last.
 
     Raises:
         MissingSchemaError: the catalog's schema does not exist and was not created.
@@ -198,10 +198,15 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
             CallZones.of(context).remember(lake)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
             # `upgrade` reports what it does, and its dry run reads an older lake.
+            is_writer = tables.writes or tables.routes
             if name != "upgrade":
-                is_writer = tables.writes or tables.routes
                 (upgrade_lake if is_writer else require_current_format)(context)
             yield
+            # The daily job has published before its report.
+            if tables.writes and name != "daily":
+                from clwl_spark.lakehouse.publish.publishing import publish
+
+                publish(context)
 
 
 @contextmanager

@@ -65,7 +65,13 @@ from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.runs import is_running, newest_run
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
-from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
+from clwl_spark.lakehouse.store.marks import (
+    Mark,
+    add_pending,
+    current_versions,
+    read_mark,
+    write_mark,
+)
 from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -121,6 +127,7 @@ from clwl_spark.tables.counts import (
 )
 from clwl_spark.tables.hops import ENDING_ID, HOP
 from clwl_spark.tables.loading import AT
+from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.tables.timestamps import DAY, FIRST, format_micros
 
 Announce = Callable[[TimeRanges], object]
@@ -275,6 +282,7 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
     else:  # The records expire too.
         pending |= after_new_records(lake, mark)
         watched += RECORD_TABLES
+    add_pending(lake, PUBLISHED_MARKS, times)
     if _has_results(lake, times):
         _replace_results(lake, None, times)
     if lake.count(HELD_COUNTS.name):
@@ -476,6 +484,7 @@ def _store(
     changed = _changed_times(old.counts, new_counts)
     if changed and announce:
         announce(changed)
+    add_pending(lake, PUBLISHED_MARKS, times if replaces_results else changed)
     # The times stay pending until `_update` ends, so the next run repeats a killed one.
     unfinished = replace(old.mark, pending=old.mark.pending | times, number=old.mark.number + 1)
     write_mark(lake, HELD_MARKS, unfinished)

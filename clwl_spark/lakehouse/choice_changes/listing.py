@@ -9,17 +9,14 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
-from typing import Final
 from zoneinfo import ZoneInfo
 
+from clwl_spark.lakehouse.choice_changes.chosen import sum_choices
 from clwl_spark.lakehouse.choice_changes.edits import Edit, Subject, find_edits
 from clwl_spark.lakehouse.choice_changes.effects import Effect, can_affect, effects_of
 from clwl_spark.lakehouse.findings.causes import Cause, channel_cause, dated_episode, times_text
 from clwl_spark.lakehouse.findings.model import MESSAGES, ChangedObject, PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.sizing import sized_for_counts
-from clwl_spark.lakehouse.views.choices import stored_paths
-from clwl_spark.lakehouse.views.frames import open_views_over
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted
@@ -29,7 +26,6 @@ from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER, read_topology
-from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import CHANNEL_STATUS, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.findings import FindingKind, FindingSeverity
@@ -39,20 +35,6 @@ from clwl_spark.tables.timestamps import (
     optional_timestamp,
     to_epoch_micros,
 )
-
-_CHOICES: Final = """
-SELECT
-  c.sender, c.object_name, c.qmgr, c.object_type, c.at_object_name, c.at_object_qmgr, c.via,
-  c.snapshot_id, c.host, c.is_bound,
-  -- A message that has waited can have the plan of a later snapshot.
-  CASE WHEN NOT c.is_rerouted THEN c.plan_id END AS plan_id,
-  CAST(coalesce(sum(n.messages), 0) AS BIGINT) AS messages
-FROM choice_paths AS c
-LEFT JOIN (SELECT path_id, sum(messages) AS messages FROM current_counts GROUP BY path_id) AS n
-  ON n.path_id = c.path_id
-WHERE c.happens
-GROUP BY 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,10 +260,7 @@ def _snapshots_of_period(lake: Lake) -> list[SnapshotHead]:
 def _read_choosers(lake: Lake, heads: Sequence[SnapshotHead], sender: str | None) -> list[_Chooser]:
     """Return the choosers that have a stored plan under these snapshots."""
     positions = {head.snapshot_id: position for position, head in enumerate(heads)}
-    frames = stored_paths(lake, earlier=[heads[0].snapshot_id])
-    sources = ["choice_paths", "current_counts"]
-    with sized_for_counts(lake), open_views_over(lake, sources, frames) as views:
-        rows = to_arrow(views.query(_CHOICES)).to_pylist()
+    rows = sum_choices(lake, list(positions))
     rows = [
         row for row in rows if row[c.SNAPSHOT_ID] in positions and sender in (None, row["sender"])
     ]

@@ -10,7 +10,7 @@ from clwl_spark.lakehouse.counts.held import current_counts
 from clwl_spark.lakehouse.counts.reading import Counts, current_tables
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.routing.paths.findings import Applications
-from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS, PATHS
+from clwl_spark.tables import HOP_ENDINGS, MESSAGES, PATH_COUNTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, PATH_ID, WEIGHT
 from clwl_spark.tables.hops import CAUSE, ENDING_ID
@@ -44,22 +44,6 @@ def applications_by_cause(counts: Counts, *snapshot_ids: str) -> Applications:
     for *cause, application, messages in groups.agg(F.sum(WEIGHT)).collect():
         by_cause[tuple(cause)][application] = messages
     return Applications(dict(by_cause))
-
-
-def application_counts(counts: Counts) -> tuple[DataFrame, DataFrame]:
-    """Return the table `paths`, and the number of messages for each path and application.
-
-    The second is the view `counted_applications`. It has each held message on the path that it
-    really takes.
-    """
-    lake = counts.lake
-    if not _has_names(counts):
-        # NEVER selects no rows, so the view is empty but has its columns.
-        return lake.read_or_empty(PATHS.name), _sums(lake.read_times(PATH_COUNTS.name, NEVER))
-    paths, path_counts = current_tables(lake, all_paths=True)
-    if counts.has_held:
-        _, path_counts = current_counts(lake, paths, path_counts)
-    return paths, _sums(path_counts)
 
 
 def _has_names(counts: Counts) -> bool:

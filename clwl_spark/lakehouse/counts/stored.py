@@ -1,6 +1,5 @@
 """Decide which stored counts are valid for a period."""
 
-from functools import partial
 from typing import NamedTuple
 
 import pyarrow as pa
@@ -52,21 +51,26 @@ def stored_counts(lake: Lake) -> StoredCounts | None:
         # result is cached for these versions of the tables.
         cache_key = (lake.root, *mark.versions.values(), period, cut)
         cut_counts = lake.read_times(PATH_COUNTS.name, cut)
-        cut = once_per_block(cache_key, partial(_buckets_beyond, cut_counts, period))
+        cut = once_per_block(cache_key, lambda: buckets_beyond(_extremes(cut_counts), period))
     if outdated or cut:
         counts = counts.where((~(outdated | cut)).condition)
     return StoredCounts(counts, outdated & period, cut & period)
 
 
-def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
+def _extremes(counts: DataFrame) -> pa.Table:
+    """Return at least the first and the last put of each bucket in some rows of `path_counts`."""
+    rows = rows_at_hand(counts)
+    if rows is not None:
+        return rows
+    extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
+    return to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
+
+
+def buckets_beyond(rows: pa.Table, period: TimeRanges) -> TimeRanges:
     """Return the buckets that have puts outside a period.
 
-    `counts` are rows of `path_counts`, whose put_time is the start of their bucket.
+    `rows` are counts, whose put_time is the start of their bucket.
     """
-    rows = rows_at_hand(counts)
-    if rows is None:
-        extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
-        rows = to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
     bounds = rows.group_by(c.PUT_TIME).aggregate([(FIRST_PUT, "min"), (LAST_PUT, "max")])
     first_puts = bounds[f"{FIRST_PUT}_min"].cast(pa.int64()).to_pylist()
     last_puts = bounds[f"{LAST_PUT}_max"].cast(pa.int64()).to_pylist()

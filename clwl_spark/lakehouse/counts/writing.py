@@ -18,12 +18,13 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError
-from clwl_spark.lakehouse.counts.recount import bucket_start, recount
+from clwl_spark.lakehouse.counts.recount import bucket_start, recount, whole_buckets
 from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import (
     Mark,
     Version,
+    add_pending,
     current_versions,
     note_append,
     read_mark,
@@ -31,10 +32,12 @@ from clwl_spark.lakehouse.store.marks import (
 )
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import COUNT_MARKS, HOPS, OUTCOMES, PATH_COUNTS, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, PATH_ID
+from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.tables.timestamps import FIRST
 
 COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
@@ -131,6 +134,7 @@ class CountUpdate:
             return False
         # The times that were out of date before stay pending, unless they have just been replaced.
         pending = self.outdated & ~replaced
+        add_pending(lake, PUBLISHED_MARKS, replaced | _times_of(appended))
         write_mark(lake, COUNT_MARKS, Mark({**versions, **written}, pending, self.last.number + 1))
         if isinstance(appended, pa.Table):  # The backlogs ask next what these commits changed.
             puts = pa.chunked_array([*appended[FIRST_PUT].chunks, *appended[LAST_PUT].chunks])
@@ -140,6 +144,16 @@ class CountUpdate:
         for table in written:
             lake.backend.compact_small_files(table)
         return True
+
+
+def _times_of(counts: DataFrame | pa.Table | None) -> TimeRanges:
+    """Return the buckets that have rows in some counts."""
+    if counts is None:
+        return NEVER
+    if isinstance(counts, DataFrame):
+        counts = to_arrow(counts.select(c.PUT_TIME).distinct())
+    starts = counts[c.PUT_TIME].cast(pa.int64()).unique().drop_null()
+    return whole_buckets(starts.to_pylist())
 
 
 def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
@@ -155,19 +169,20 @@ def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
     lake.append(PATHS.name, paths.filter(pc.invert(is_stored)))
 
 
-def refresh_counts(lake: Lake) -> None:
-    """Count again the messages whose counts are missing or outdated, if the lake has hops.
+def refresh_counts(lake: Lake) -> bool:
+    """Count the routed messages whose counts are missing or outdated; return whether any were.
 
     That is left to another process if one is routing the lake.
     """
-    if not (lake.exists(HOPS.name) and lake.exists(OUTCOMES.name)):
-        return
-    if not read_mark(lake, COUNT_MARKS).outdated(lake) or not lake.count(HOPS.name):
-        return
+    mark = read_mark(lake, COUNT_MARKS)
+    is_routed = mark.versions or lake.count(OUTCOMES.name)
+    if not (is_routed and lake.exists(OUTCOMES.name) and mark.outdated(lake)):
+        return False
     # `one_runner` takes the lake's lock, and raises LakeBusyError if another process has it.
     with suppress(LakeBusyError), one_runner(lake):
         lake.create(COUNT_TABLES)
         replace_counts(lake, CountUpdate.begin(lake).outdated)
+    return True
 
 
 def replace_counts(lake: Lake, buckets: TimeRanges) -> None:
@@ -187,14 +202,18 @@ def replace_counts(lake: Lake, buckets: TimeRanges) -> None:
 def _parts(lake: Lake, times: TimeRanges) -> list[TimeRanges]:
     """Divide put times into parts that are counted and committed one after another.
 
-    Each part consists of whole buckets, and ends once it has `lake.max_joined_rows` hops.
+    Each part consists of whole buckets, and ends once it has `lake.max_joined_rows` hops, or
+    outcomes if there are more of those.
     """
     limit = lake.max_joined_rows
-    if not limit or lake.count(HOPS.name) <= limit:
+    if not limit:
+        return [times]
+    table = max((HOPS.name, OUTCOMES.name), key=lake.count)
+    if lake.count(table) <= limit:
         return [times]
 
-    hops = lake.read_times(HOPS.name, times).dropna(subset=[c.PUT_TIME])
-    buckets = hops.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
+    rows = lake.read_times(table, times).dropna(subset=[c.PUT_TIME])
+    buckets = rows.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET).alias("start")).count()
     starts = [FIRST]
     rows_in_part = 0
     for start, count in sorted(buckets.collect()):

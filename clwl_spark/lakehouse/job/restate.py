@@ -8,6 +8,7 @@ import structlog
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.route import prepare_routing, restate_with_new_puts
+from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.restate.restate import Restatement, mark_late_loads, preview
 from clwl_spark.lakehouse.route.hops.coverage import kept_hop_limit
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
@@ -84,6 +85,7 @@ def restate_and_compact(context: Context, earlier: Restatement) -> RestateResult
     """
     result = restate_lake(context)
     result = replace(result, restatement=earlier.followed_by(result.restatement))
+    publish_traffic(context.lake, context.settings.exit, patience=PATIENCE)
     for table in _READ_WHOLE:
         context.lake.backend.compact_small_files(table.name)
     # The views in a catalog may lack columns that this release has added.

@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.job.failures import queue_managers_among
 from clwl_spark.lakehouse.job.routed_run import RoutedRun, account_of_run
 from clwl_spark.lakehouse.job.validate import GateRequest, run_gates
 from clwl_spark.lakehouse.load.loaded.numbering import renumber_late
+from clwl_spark.lakehouse.publish.publishing import publish
 from clwl_spark.lakehouse.restate.restate import Restatement, has_replaced_puts, mark_late_loads
 from clwl_spark.lakehouse.route import run
 from clwl_spark.lakehouse.route.hops.coverage import (
@@ -62,6 +63,8 @@ from clwl_spark.tables.timestamps import format_timestamp
 
 _STALE_CHECK_SECONDS: Final = 60
 """The check reads all of `runs`, which is too much for every small batch."""
+_PUBLISH_SECONDS: Final = 60
+"""A day is published whole, which is too much for every small batch too."""
 
 
 class QuarantinedSnapshot(NamedTuple):
@@ -283,15 +286,43 @@ def follow_lake(
         return restated[0] if restated else None
 
     stale_check = _StaleCheck(context, options)
-    for summary in run.follow(lake, options, poll, stop, progress, prepare):
+    publisher = _Publisher(context)
+
+    def publish_or_stop() -> bool:
+        # This is also called while no messages arrive, so the last batch is never left out.
+        publisher.publish_if_due()
+        return stop()
+
+    for summary in run.follow(lake, options, poll, publish_or_stop, progress, prepare):
+        publisher.has_changes = True
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
             if hops:
                 refresh_endings(lake, options.exit_function)
+            publisher.publish_if_due()
             routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
             stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
-        yield RouteResult(routed, reported, stale_check.causes, hops=hops)
+        try:
+            yield RouteResult(routed, reported, stale_check.causes, hops=hops)
+        except GeneratorExit:  # The caller has left its loop, so the command does not end as usual.
+            publish(context)
+            raise
+
+
+@dataclass(slots=True)
+class _Publisher:
+    """Publishes the new results at intervals, while a lake is being followed."""
+
+    context: Context
+    has_changes: bool = False
+    published_at: float = -math.inf
+
+    def publish_if_due(self) -> None:
+        if self.has_changes and time.monotonic() - self.published_at >= _PUBLISH_SECONDS:
+            publish(self.context)
+            self.has_changes = False
+            self.published_at = time.monotonic()
 
 
 class _StaleCheck:

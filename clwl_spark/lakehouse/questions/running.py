@@ -21,7 +21,8 @@ from clwl_spark.mq.vocabulary import DAILY_HOPS
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MAX_LIMIT, NamedFrames, to_arrow
-from clwl_spark.tables import HOPS, PATH_COUNTS
+from clwl_spark.tables import HOPS
+from clwl_spark.tables.published import DAY_TABLES
 from clwl_spark.tables.timestamps import HOUR, format_timestamp
 
 UNREAD_QUEUES: Final = "unread-queues"
@@ -109,7 +110,7 @@ def question_sources(
         counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
     with (
         with_settings(lake.spark, _IN_UTC),
-        open_views(counts, queries, get_rule_set) as sources,
+        open_views(counts, queries, get_rule_set, is_current=False) as sources,
     ):
         yield sources
 
@@ -134,7 +135,7 @@ def run_question(
 
 def reads_hops(sql: str) -> bool:
     """Return whether a SQL query reads `hops` or their counts, directly or through views."""
-    return not {HOPS.name, PATH_COUNTS.name}.isdisjoint(required_tables(sql))
+    return not {table.name for table in (HOPS, *DAY_TABLES)}.isdisjoint(required_tables(sql))
 
 
 def hops_note(sources: NamedFrames) -> str:

@@ -134,7 +134,7 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
             f"query that does: {others}"
         )
     # A query for one name must read the single messages, because the stored counts merge names such
-    # as AMQ.*. The exception is the view host_shares, which reads only the stored counts anyway.
+    # as AMQ.*. The exception is host_shares, which has only those merged names.
     is_literal = "host_shares" not in sources_of(sql)
     sql = _OBJECT.sub(_name_condition(object_name), sql)
     return replace(question, sql=sql, has_literal_name=is_literal)

@@ -75,6 +75,13 @@ def store_batch_plans(
 
 
 def _append(lake: Lake, rows: Mapping[str, pa.Table | DataFrame]) -> None:
+    """Add plans that the lake lacks, in place of any candidates that a kill has left of them."""
+    plans = rows[ROUTE_PLANS.name]
+    # Only a batch has too many plans for the driver, and it deletes such rows when it is resumed.
+    if isinstance(plans, pa.Table) and plans.num_rows:
+        plan_ids = plans[c.PLAN_ID].to_pylist()
+        left = lake.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, plan_ids, names=[c.PLAN_ID])
+        lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *left[c.PLAN_ID].unique().to_pylist())
     for table in _TABLES:
         lake.append(table, rows[table])
 

@@ -20,6 +20,7 @@ import os
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from datetime import date
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final, Self, TypeVar
@@ -138,6 +139,7 @@ from clwl_spark.spark.materialize import DRIVER_ROWS, is_releasing, rows_in_file
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import PUT_DATE
 from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.require import cast_to_table, check_column_types, conform_to_table
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -1107,6 +1109,13 @@ class DeltaTables(WritableSource):
         condition = times.sql.replace(c.PUT_TIME, column)  # `times.sql` is written for put_time.
         write = partial(replace_rows, condition=condition)
         if not self._write_staged(table, rows, write):
+            replace_frame(self, self.as_stored(table), self._as_frame(table, rows), condition)
+
+    def replace_days(self, table: str, rows: pa.Table, days: Iterable[date]) -> None:
+        """Replace a table's rows whose `put_date` is one of some days with these, in one commit."""
+        literals = ", ".join(f"DATE '{day}'" for day in sorted(days))
+        condition = f"{PUT_DATE} IN ({literals})"
+        if not self._write_by_delta_rs(table, rows, partial(replace_rows, condition=condition)):
             replace_frame(self, self.as_stored(table), self._as_frame(table, rows), condition)
 
     def delete_period(self, table: str, period: Period | None) -> None:

@@ -128,6 +128,14 @@ def write_mark(lake: Lake, table: Table, mark: Mark) -> None:
     lake.replace(table.name, row, MARK_ID, [number for number in stored if number < mark.number])
 
 
+def add_pending(lake: Lake, table: Table, times: TimeRanges) -> None:
+    """Record that a result no longer covers some put times. The caller holds the lake's lock."""
+    mark = read_mark(lake, table)
+    if times & ~mark.pending:
+        pending = mark.pending | times
+        write_mark(lake, table, replace(mark, pending=pending, number=mark.number + 1))
+
+
 def current_versions(lake: Lake, tables: Iterable[Table]) -> dict[str, Version]:
     return {table.name: _current_version(lake, table.name) for table in tables}
 

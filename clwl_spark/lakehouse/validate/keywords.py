@@ -8,6 +8,7 @@ from typing import Final
 from clwl_spark.mq.vocabulary import Disposition, ObjectType, Via
 from clwl_spark.tables import HOPS, OUTCOMES, TABLES
 from clwl_spark.tables.backlogs import Evidence
+from clwl_spark.tables.published import ANSWERS
 
 UNLISTED_KEYWORDS: Final = ("cause", "wait_cause", "deciding_rule", "reader_state", "bind")
 """The columns of keywords for which only the values that occur are known."""
@@ -28,7 +29,8 @@ def keywords_of(table: str, column: str) -> set[str]:
     """Return the values that a column of a table or view can have; empty if they are not fixed."""
     if (table, column) == ("waits", "result"):
         return {"waiting", "sent", "moved", "blocking", "refused"}
-    if column == "disposition" or table not in TABLES or table in (HOPS.name, OUTCOMES.name):
+    is_result = table not in TABLES or TABLES[table] in (HOPS, OUTCOMES, *ANSWERS)
+    if column == "disposition" or is_result:
         return set(_KEYWORDS_IN_RESULTS.get(column, ()))
 
     # A stored column lists its keywords in a CHECK constraint, such as `qtype IN ('QLOCAL', ...)`.

@@ -5,14 +5,14 @@ from typing import Final
 
 from clwl_spark.errors import SettingsError, did_you_mean
 from clwl_spark.lakehouse.validate.results import GateScope
-from clwl_spark.lakehouse.views.definitions import all_views
+from clwl_spark.lakehouse.views.definitions import described_views
 from clwl_spark.tables import SNAPSHOT_CONTENT, TABLES
 
 VALIDATION_VIEWS: Final[dict[str, tuple[str, ...]]] = {
     "message_words": ("day", "qmgr", "object_type", "object_name", "bind", "via", "messages"),
 }
 """The views that a validation builds and a suite's `table` may name, with their columns."""
-LAKE_VIEWS: Final = {name: tuple(view.columns) for name, view in all_views().items()}
+LAKE_VIEWS: Final = {name: tuple(view.columns) for name, view in described_views().items()}
 PATH_TABLE_COLUMNS: Final = {
     "flows": "qmgr object_type object_name object_qmgr share is_harm disposition end_qmgr "
     "end_queue reason cause owner object detail fix",

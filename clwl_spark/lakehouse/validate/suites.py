@@ -326,7 +326,7 @@ def load_gates(  # noqa: PLR0913
 
 
 def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
-    if isinstance(gate, Expectation) and gate.table not in TABLES:
+    if isinstance(gate, Expectation) and (gate.table not in TABLES or gate.table in LAKE_VIEWS):
         return SCOPE_OF_TABLE[gate.table]  # No other validation has that view.
     if suite.scope:
         return GateScope(suite.scope)

@@ -15,7 +15,7 @@ from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.validate.outcomes import OUTCOME_VIEWS, day_text
 from clwl_spark.lakehouse.validate.results import Arrivals
 from clwl_spark.lakehouse.validate.suites import Gates, names_read_by_gate, tables_read_by_gate
-from clwl_spark.lakehouse.views.definitions import UNCOUNTED_OUTCOMES, required_tables
+from clwl_spark.lakehouse.views.definitions import described_views, required_tables
 from clwl_spark.lakehouse.views.frames import open_views, view_frame
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
@@ -52,7 +52,7 @@ def reads_detail(gates: Gates) -> bool:
     if reads_summaries(gates):
         return True
     names = [name for gate in gates.user_gates for name in tables_read_by_gate(gate)]
-    underlying = required_tables(*(f"FROM {name}" for name in names), supplied={UNCOUNTED_OUTCOMES})
+    underlying = required_tables(*(f"FROM {name}" for name in names))
     return not TIMED_TABLES.isdisjoint(underlying)
 
 
@@ -65,10 +65,10 @@ def table_reader(
 
         @cache
         def read(name: str) -> DataFrame:
-            if name in TABLES:
+            if name in TABLES and name not in described_views():
                 return source.read_or_empty(name)
             frames = lifetime.enter_context(named_frames(source.spark))
-            return view_frame(Lake.of(source), frames, name, rule_set)
+            return view_frame(Lake.of(source), frames, name, rule_set, is_current=True)
 
         yield read
 

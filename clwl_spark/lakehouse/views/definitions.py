@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
-from datetime import UTC, tzinfo
+from datetime import tzinfo
 from functools import cache, partial
 from graphlib import TopologicalSorter
 from itertools import takewhile
@@ -23,11 +23,11 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.algorithm.rules import rules_as_sql_values
 from clwl_spark.routing.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.tables import TABLES
-from clwl_spark.tables.backlogs import OVERDRAWN
 from clwl_spark.tables.days import date_sql, round_down_sql
-from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE
+from clwl_spark.tables.declare import FOR_ANALYSTS
+from clwl_spark.tables.published import ANSWERS, DAY_TABLES
+from clwl_spark.tables.timestamps import DAY, HOUR
 
-UNCOUNTED_OUTCOMES: Final = "uncounted_outcomes"
 COUNTED: Final = frozenset(
     {
         "counted_outcomes",
@@ -35,8 +35,6 @@ COUNTED: Final = frozenset(
         "counted_lengths",
         "counted_current",
         "counted_held",
-        "counted_applications",
-        UNCOUNTED_OUTCOMES,
     }
 )
 """The views that stored counts can replace."""
@@ -55,12 +53,10 @@ _SECONDS: Final = (
 )
 """The whole seconds of `END - START`. Spark and DuckDB have no function for this in common."""
 _TRUNCATIONS: Final = {
-    "time_bucket(INTERVAL 10 MINUTE": (10 * MINUTE, False),
-    "date_trunc('HOUR'": (HOUR, True),
-    "date_trunc('DAY'": (DAY, True),
+    "date_trunc('HOUR'": HOUR,
+    "date_trunc('DAY'": DAY,
 }
-"""The start of each of DuckDB's calls that round a time down, the microseconds that it rounds to,
-and whether it does so in the lake's time zone."""
+"""The start of each of DuckDB's calls that round a time down, and the microseconds of its unit."""
 _DATE: Final = r"CAST\((?:date_trunc\('DAY', ([\w.]+)\)|timezone\('UTC', ([\w.]+)\)) AS DATE\)"
 """The two ways in which the files take a time's date. They are written for a lake in UTC."""
 _NAMED_APPLICATIONS: Final = 5
@@ -154,6 +150,18 @@ def all_views() -> Mapping[str, View]:
     return {name: views[name] for name in order.static_order()}
 
 
+@cache
+def described_views() -> Mapping[str, View]:
+    """Return all that `lake.view` opens by name: the published tables, and then the views."""
+    published = {}
+    for table in ANSWERS:
+        title, _, row = table.comment.removeprefix(FOR_ANALYSTS).strip().partition(". A row is ")
+        columns = {column.name: column.comment for column in table.columns}
+        sql = f"SELECT * FROM {table.name}"  # noqa: S608  (one of our tables)
+        published[table.name] = View(table.name, title, row, columns, sql)
+    return {**published, **all_views()}
+
+
 def required_views(sql: str, supplied: AbstractSet[str] = frozenset()) -> list[View]:
     """Return the views that a query needs, directly or indirectly, in an order to create them.
 
@@ -193,12 +201,13 @@ def sources_of(sql: str) -> set[str]:
 def can_use_counts(sql: str) -> bool:
     """Return whether a query only sums messages, so that stored counts can answer it."""
     # Collect all that the query reads, without looking behind the views that counts replace. It
-    # qualifies if it reads one of those, and no table that has a row for each message.
+    # qualifies if it reads one of those or a published table, and none with a row for each message.
     sources = sources_of(sql)
     for view in required_views(sql, COUNTED):
         if view.name not in COUNTED:
             sources |= sources_of(view.sql)
-    return bool(sources & COUNTED) and sources.isdisjoint(_DETAIL_TABLES)
+    summed = COUNTED | {table.name for table in DAY_TABLES}
+    return bool(sources & summed) and sources.isdisjoint(_DETAIL_TABLES)
 
 
 def duckdb_sql(sql: str, zone: tzinfo) -> str:
@@ -220,11 +229,9 @@ def portable_spark_sql(sql: str, zone: tzinfo) -> str:
     # The files use DuckDB's functions. Each one that Spark lacks, or evaluates in the session's
     # zone, is replaced.
     sql = re.sub(_DATE, lambda match: date_sql(match[1] or match[2], zone), sql)
-    for call, (width, is_local) in _TRUNCATIONS.items():
-        rounded = round_down_sql(r"\1", width, zone if is_local else UTC)
+    for call, width in _TRUNCATIONS.items():
+        rounded = round_down_sql(r"\1", width, zone)
         sql = re.sub(rf"{re.escape(call)}, ([\w.]+)\)", f"timestamp_micros({rounded})", sql)
-
-    sql = sql.replace("CAST(error(", "CAST(raise_error(")
 
     seconds_between = re.escape(_SECONDS).replace("SPAN", r"([\w.]+) - ([\w.]+)")
     in_spark = r"(floor((unix_micros(\1) - unix_micros(\2)) / 1e6) * 1e0)"
@@ -303,7 +310,6 @@ def _sql_fragments() -> dict[str, str]:
     is_late = f"h.delayed_until IS NOT NULL AND {has_arrived}"
     return {
         "count": "CAST(sum(messages) AS BIGINT)",
-        "overdrawn": repr(OVERDRAWN),
         "ladder": rules_as_sql_values(),
         "is_harm": is_harm,
         # An ending with 0 copies is only a doubt. A null `ends` means that the path continues, so

@@ -9,18 +9,18 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
-from clwl_spark.lakehouse.counts.applications import application_counts
+from clwl_spark.lakehouse.answers.reading import period_frames
 from clwl_spark.lakehouse.counts.held import current_hops, held_counts
 from clwl_spark.lakehouse.counts.later_plans import with_later_plans
 from clwl_spark.lakehouse.counts.quarantined import current_in_parts, quarantined_frame
-from clwl_spark.lakehouse.counts.reading import Counts, current_tables
+from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import put_during
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.definitions import (
     COUNTED,
-    UNCOUNTED_OUTCOMES,
     all_views,
+    described_views,
     portable_spark_sql,
     required_tables,
     required_views,
@@ -29,44 +29,46 @@ from clwl_spark.lakehouse.views.definitions import (
 )
 from clwl_spark.lakehouse.views.kept_columns import PUTS, KeptTypes, read_kept_types, views_with
 from clwl_spark.routing.planning.plans import RuleSet
-from clwl_spark.spark.frames import NamedFrames, frame_from_rows, named_frames
+from clwl_spark.spark.frames import NamedFrames, named_frames
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import (
-    PATH_COUNTS,
-    PATHS,
     REPEATED_PUTS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
     STORED_DOUBTS,
 )
+from clwl_spark.tables.published import ANSWERS, FINAL_COUNTS
 
 _SUPPLIED: Final = COUNTED | {"current_hops", "quarantined_periods"}
 """The views whose rows are computed in Python, in place of their SQL."""
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
 _REPEATED_IN_PERIOD: Final = "repeated_puts_in_period"
-_UNCOUNTED_SCHEMA: Final = (
-    "put_date date, interval_start timestamp, put_time timestamp, snapshot_id string, "
-    "run_id string, qmgr string, object_type string, object_name string, object_qmgr string, "
-    "reason int"
-)
 
 
 def view_frame(
-    lake: Lake, sources: NamedFrames, name: str, get_rule_set: Callable[[], RuleSet] | None = None
+    lake: Lake,
+    sources: NamedFrames,
+    name: str,
+    get_rule_set: Callable[[], RuleSet] | None = None,
+    *,
+    is_current: bool = False,
 ) -> DataFrame:
     """Return a view of the stored rows, readable for as long as `sources` is kept.
 
     Args:
         get_rule_set: returns the rules with which to compute the plans of later hops, which the
             lake does not store; None = leave those out.
+        is_current: as for `period_frame`.
 
     Raises:
         UsageError: there is no such view.
     """
+    if name not in described_views():
+        raise UsageError(f"unknown view {name!r}: {did_you_mean(name, described_views())}")
     if name not in all_views():
-        raise UsageError(f"unknown view {name!r}: {did_you_mean(name, all_views())}")
+        return _read_tables(lake, {name}, is_current=is_current)[name]
     sql = f"SELECT * FROM {name}"  # noqa: S608  (one of our views)
-    _register_views(Counts.of_detail(lake), sources, [sql], get_rule_set)
+    _register_views(Counts.of_detail(lake), sources, [sql], get_rule_set, is_current=is_current)
     return sources.query(sql)
 
 
@@ -75,14 +77,16 @@ def open_views(
     counts: Counts,
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None = None,
+    *,
+    is_current: bool = True,
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that some SQL queries read, within a `with` block.
 
     The views sum `counts`, and a table that the lake lacks is empty. With `get_rule_set`, missing
-    plans are added.
+    plans are added. `is_current` is as for `period_frame`.
     """
     with named_frames(counts.lake.spark) as sources:
-        _register_views(counts, sources, queries, get_rule_set)
+        _register_views(counts, sources, queries, get_rule_set, is_current=is_current)
         yield sources
 
 
@@ -95,13 +99,15 @@ def open_views_over(
     """Register some views within a `with` block. `frames` replace tables or other views."""
     queries = [f"SELECT * FROM {name}" for name in names]  # noqa: S608  (our views)
     supplied = frames.keys()
-    stored = _read_tables(lake, set(required_tables(*queries, supplied=supplied)) - supplied)
+    stored = _read_tables(
+        lake, set(required_tables(*queries, supplied=supplied)) - supplied, is_current=False
+    )
     with named_frames(lake.spark) as sources:
         needed = required_views("\n".join(queries), supplied)
         views = {view.name: view.sql for view in needed if view.name not in supplied}
         zone = lake_zone(lake)
         portable = {name: portable_spark_sql(sql, zone) for name, sql in views.items()}
-        _add_all(sources, {**frames, **stored}, portable)
+        _add_all(sources, {**stored, **frames}, portable)
         yield sources
 
 
@@ -110,6 +116,8 @@ def _register_views(
     sources: NamedFrames,
     queries: Sequence[str],
     get_rule_set: Callable[[], RuleSet] | None,
+    *,
+    is_current: bool,
 ) -> None:
     """Add to `sources` all tables and views that some queries read."""
     lake = counts.lake
@@ -127,14 +135,17 @@ def _register_views(
     if get_rule_set and needed & _VIEWS_OF_PLANS:
         plans, candidates = with_later_plans(counts, get_rule_set)
         frames |= {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates}
-    frames |= _read_tables(lake, inputs - frames.keys())
+    frames |= _read_tables(lake, inputs - frames.keys(), is_current=is_current)
     _add_all(sources, frames, views)
 
 
-def _read_tables(lake: Lake, names: set[str]) -> dict[str, DataFrame]:
-    """Open some of a lake's tables in parallel. A missing one is empty."""
-    tables = sorted(names)
-    return dict(zip(tables, run_parallel(lake.spark, lake.read_or_empty, tables), strict=True))
+def _read_tables(lake: Lake, names: set[str], *, is_current: bool) -> dict[str, DataFrame]:
+    """Open some of a lake's tables. A missing one is empty, and a published one has its period."""
+    published = [table for table in (*ANSWERS, FINAL_COUNTS) if table.name in names]
+    frames = period_frames(lake, published, is_current=is_current) if published else {}
+    others = sorted(names - frames.keys())
+    read = run_parallel(lake.spark, lake.read_or_empty, others)
+    return frames | dict(zip(others, read, strict=True))
 
 
 def _add_all(
@@ -175,21 +186,11 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
         ),
         "counted_held": lambda: _as_view("counted_held", held_counts(lake)),
         "counted_lengths": lambda: counts.lengths,
-        # The counts that are supplied below include these outcomes.
-        UNCOUNTED_OUTCOMES: lambda: frame_from_rows(lake.spark, [], _UNCOUNTED_SCHEMA),
         STORED_DOUBTS.name: lambda: _doubts_of_period(lake),
         ROUTE_PLANS.name: lambda: counts.plans,
         ROUTE_CANDIDATES.name: lambda: counts.candidates,
     }
-    frames = {name: supply() for name, supply in suppliers.items() if name in names}
-    # These counts refer to their paths by ID, so `paths` has to come from the same source.
-    if "counted_applications" in names:
-        paths, applications = application_counts(counts)
-        frames |= {PATHS.name: paths, "counted_applications": applications}
-    if PATH_COUNTS.name in names:
-        paths, path_counts = current_tables(lake, all_paths=True)
-        frames |= {PATHS.name: paths, PATH_COUNTS.name: path_counts}
-    return frames
+    return {name: supply() for name, supply in suppliers.items() if name in names}
 
 
 def _as_view(name: str, rows: DataFrame) -> DataFrame:

@@ -25,8 +25,9 @@ from clwl_spark.lakehouse.views.kept_columns import PUTS, read_kept_types, views
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES, Table
 from clwl_spark.tables.ledger import CELLS, KIND, PLAIN_NAMES
+from clwl_spark.tables.published import ANSWERS
 
-_MAIN_VIEWS: Final = ("puts", "traffic")
+_MAIN_VIEWS: Final = ("puts", "hop_traffic")
 _COMMENT_JOINT: Final = ". A row is "
 """Every release has this in the comment of each view that it stores."""
 _ZONE_JOINT: Final = ". Dates are in "
@@ -121,7 +122,16 @@ def _warn_not_updated(lake: Lake, error: Exception) -> None:
 
 def is_own_view(lake: Lake, name: str) -> bool:
     """Return whether the lake's catalog has a view with this name that clwl created."""
-    return _COMMENT_JOINT in (_comment(lake, name) or "")
+    return is_view(lake, name) and _COMMENT_JOINT in (_comment(lake, name) or "")
+
+
+def is_view(lake: Lake, name: str) -> bool:
+    """Return whether the lake is in a catalog that has a view with this name."""
+    if not lake.in_catalog:
+        return False
+    full_name = name_in_catalog(lake.root, name)
+    catalog = lake.spark.catalog
+    return catalog.tableExists(full_name) and catalog.getTable(full_name).tableType == "VIEW"
 
 
 def _comment(lake: Lake, name: str) -> str | None:
@@ -163,7 +173,8 @@ def _require_own_views(lake: Lake) -> None:
 
 def _create_tables_of_views(lake: Lake) -> None:
     views = views_with(read_kept_types(lake)).values()
-    lake.create([TABLES[name] for name in required_tables(*(view.sql for view in views))])
+    read = [TABLES[name] for name in required_tables(*(view.sql for view in views))]
+    lake.create(dict.fromkeys([*read, *ANSWERS]))
 
 
 def _replace_view(lake: Lake, view: View) -> None:

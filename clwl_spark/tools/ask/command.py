@@ -145,14 +145,14 @@ def write_page(context: Context, options: AskOptions) -> AnswerPage:
     from clwl_spark.cli.screen.output_files import write_output_file
     from clwl_spark.lakehouse.questions.asking import AnswerPage, run_questions
     from clwl_spark.lakehouse.questions.sql import with_parameters
-    from clwl_spark.lakehouse.views.definitions import all_views
+    from clwl_spark.lakehouse.views.definitions import described_views
     from clwl_spark.tools.ask.screen import answers_page
 
     file = Path(options.page or "")
     span = options.span_in(context.zone)
     questions = [with_parameters(x, None, span) for x in list_questions().questions]
     results = run_questions(context.during(span), questions, options.limit)
-    text = answers_page(context.source.root, results, all_views().values(), datetime.now(UTC))
+    text = answers_page(context.source.root, results, described_views().values(), datetime.now(UTC))
     write_output_file(file, text, "--page")
     return AnswerPage(file, results)
 
@@ -178,9 +178,9 @@ def list_questions() -> QuestionList:
 
 def list_views() -> ViewList:
     from clwl_spark.lakehouse.questions.asking import ViewList
-    from clwl_spark.lakehouse.views.definitions import all_views
+    from clwl_spark.lakehouse.views.definitions import described_views
 
-    return ViewList(all_views())
+    return ViewList(described_views())
 
 
 def sql_script(settings: Settings, options: AskOptions) -> str:

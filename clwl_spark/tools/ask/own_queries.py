@@ -13,7 +13,7 @@ from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.questions.asking import require_lake
 from clwl_spark.lakehouse.validate.sql import table_names, with_lower_case_tables
-from clwl_spark.lakehouse.views.definitions import all_views
+from clwl_spark.lakehouse.views.definitions import all_views, described_views
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.spark.internals import has_jvm
@@ -72,7 +72,7 @@ def _register_sources(context: Context, query: str) -> tuple[NamedFrames, list[s
     sources = NamedFrames(context.lake.spark, is_lasting=True)
     other_names = []
     for name in sorted(table_names(query)):
-        if name in all_views():
+        if name in described_views():
             sources.add(name, users_view(context, name))
         elif name in TABLES:
             sources.add(name, users_table(context.lake, name))

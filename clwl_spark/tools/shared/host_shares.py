@@ -1,49 +1,34 @@
-"""Read the view `host_shares` for some queues and a period: each host's share, and why.
+"""Read `host_shares` for some queues and a period: each host's share, and why.
 
 A chooser is an application's put, together with the put that it leads to on the queue manager that
 chooses among the hosts. A stretch is a span of time in which one chooser's choice stays the same.
-The view has rows for each of its days.
+The table has rows for each of its days. It does not say which sender's messages they are, or when
+in a stretch they were put. So the rows are derived from the published counts, as the table's were.
 """
 
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import date, datetime, tzinfo
-from enum import StrEnum
+from functools import cache
 from itertools import groupby
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
-
+from clwl_spark.lakehouse.answers.choices import Chooser, Plans
+from clwl_spark.lakehouse.answers.final_counts import Path
+from clwl_spark.lakehouse.answers.host_shares import DayShares
+from clwl_spark.lakehouse.answers.reading import final_days, read_stretches, with_earlier_paths
+from clwl_spark.lakehouse.answers.share_reasons import ShareReason as ShareReason  # noqa: PLC0414
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
-from clwl_spark.lakehouse.views.choices import snapshots_before, stored_paths
-from clwl_spark.lakehouse.views.frames import open_views_over
-from clwl_spark.rows import Row
-from clwl_spark.spark.frames import NamedFrames, distinct_rows, to_arrow
-from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import ROUTE_CANDIDATES, ROUTE_PLANS
+from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import BUCKET, PATH_ID
-from clwl_spark.tables.days import round_down_sql
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.days import round_down
+from clwl_spark.tables.hops import HAPPENS, HOP
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
-
-
-class ShareReason(StrEnum):
-    """The values of `host_shares.reason_kind`."""
-
-    ELIMINATED = "eliminated"
-    REFUSED = "refused"
-    ONLY_ROUTE = "only_route"
-    WEIGHTS = "weights"
-    BOUND = "bound"
-    CATCHING_UP = "catching_up"
-    MOVED = "moved"
-    SHARED_CHANNELS = "shared_channels"
-    RECENTLY_USED = "recently_used"
-    UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +81,8 @@ _CHOOSER_COLUMNS: Final = (
 )
 _SUMS: Final = ("messages", "arrived", "waiting", "failed", "unknown", "forwarded", "delayed")
 _ROW_SUMS: Final = (*_SUMS, "bound", "rerouted")
+_IntervalSums = dict[tuple[Chooser, int, str], dict[str, Any]]
+"""The counts of `host_shares`, by chooser, start of an interval and host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,9 +170,8 @@ def read_host_shares(
     width: int | None = None,
     sender: str | None = None,
     with_approach: bool = False,
-    all_shares: DataFrame | None = None,
 ) -> HostShares:
-    """Return the shares in a lake's period, from the stored counts.
+    """Return the shares in a lake's period, from the published counts.
 
     Args:
         names: match what the application put to, or the queue on the queue manager that chose.
@@ -194,108 +180,59 @@ def read_host_shares(
         sender: counts only the messages that were first put on this queue manager.
         with_approach: adds the other hops of their messages, and the messages that were put to
             the same name but stopped before they reached a gateway.
-        all_shares: the lake's `period_shares`, if the caller has computed them already.
     """
     if not names:
         return HostShares()
-    # Build the views in two steps. The first gives the current paths of all queues. Those are
-    # narrowed to `names`, so that the second computes shares only for them.
-    current = ("current_paths", "current_counts", "channel_turns")
-    with open_views_over(lake, current, stored_paths(lake, snapshots_before(lake))) as whole:
-        frames = {name: _view(whole, name) for name in current}
-        all_paths = frames["current_paths"]
-        paths = all_paths.where(F.col(c.QMGR) == sender) if sender else all_paths
-        frames |= _narrowed(lake, paths, names, with_approach=with_approach)
-        with open_views_over(lake, ["host_shares"], frames) as views:
-            shares = _computed_rows(all_shares, all_paths, frames["current_paths"])
-            if shares is None:
-                shares = _view(views, "host_shares")
-            rows = [_share_in(lake.span, row) for row in to_arrow(shares).to_pylist()]
-            intervals = (
-                _intervals(_view(views, "choice_intervals"), width, lake_zone(lake))
-                if width
-                else []
-            )
+    rows: list[HostShare] = []
+    sums: _IntervalSums = defaultdict(lambda: defaultdict(int))
+    stretches = None
+    meetings: dict[str, int] = {}
+    for day, final in final_days(lake):
+        stretches = read_stretches(lake, day) if stretches is None else stretches
+        shares = DayShares(day, with_earlier_paths(final), stretches)
+        paths = shares.final.paths.items()
+        own = {path_id: path for path_id, path in paths if sender in (None, path[0][c.QMGR])}
+        shares.select(_paths_using(own, shares.plans, names, meetings if with_approach else None))
+        rows += [_share_in(lake.span, row) for row in shares.rows().to_pylist()]
+        if width:
+            _add_intervals(sums, shares, width, lake_zone(lake))
+
     # The paths were selected for these names, so the other choosers are those of their other hops.
     choosers = {row.chooser for row in rows if with_approach or row.uses(names)}
+    intervals = [
+        HostInterval(*chooser, from_epoch_micros(start), host or None, **pick(of_host, _SUMS))
+        for (chooser, start, host), of_host in sums.items()
+    ]
     return HostShares(
         sorted((row for row in rows if row.chooser in choosers), key=_order),
         sorted((row for row in intervals if row.chooser in choosers), key=_order),
     )
 
 
-def _computed_rows(
-    all_shares: DataFrame | None, all_paths: DataFrame, selected: DataFrame
-) -> DataFrame | None:
-    """Return the rows of `all_shares` for some paths; None if they also count other paths.
+def _paths_using(
+    paths: Mapping[int, Path], plans: Plans, names: Collection[str], meetings: dict[str, int] | None
+) -> set[int]:
+    """Return the IDs of the paths of which a hop puts to one of some names, or resolves to it.
 
-    Planning the view takes a second, however few the paths are. Its rows never mix the names that
-    applications put to, so they can be reused if each name has all of its paths selected, or none.
+    With `meetings`, the result also has the paths whose messages stop before they get that far. For
+    example, they wait for the channel to the gateway that would choose the queue's host. `meetings`
+    collects the first hop that uses one of the names, by the name that the application put to.
     """
-    if all_shares is None:
-        return None
-    marked = selected.select(PATH_ID).distinct().withColumn("is_selected", F.lit(True))
-    targets = all_paths.groupBy(PATH_ID).agg(F.min_by(c.OBJECT_NAME, "step").alias(c.OBJECT_NAME))
-    by_name = targets.join(marked, PATH_ID, "left").groupBy(c.OBJECT_NAME)
-    counts = by_name.agg(F.count("is_selected").alias("selected"), F.count("*").alias("paths"))
-    found = counts.where(F.col("selected") > 0).collect()
-    if not found or any(row.selected < row.paths or row.object_name is None for row in found):
-        return None
-    return all_shares.where(F.col(c.OBJECT_NAME).isin([row.object_name for row in found]))
-
-
-def _view(views: NamedFrames, name: str) -> DataFrame:
-    return views.query(f"SELECT * FROM {name}")  # noqa: S608  (one of our views)
-
-
-def _narrowed(
-    lake: Lake, paths: DataFrame, names: Collection[str], *, with_approach: bool
-) -> dict[str, DataFrame]:
-    """Return the input frames of the view, limited to the paths that use some queue names.
-
-    A path uses a name if one of its hops puts to it or resolves to it. The plans and candidates are
-    limited to those of these paths. `with_approach` adds the paths of `_stopped_before`.
-    """
-    plans = lake.read_or_empty(ROUTE_PLANS.name)
-    resolving = plans.where(F.col(c.RESOLVED_OBJECT).isin(*names)).select(c.PLAN_ID)
-    by_plan = paths.join(resolving, c.PLAN_ID, "left_semi").select(PATH_ID, "hop")
-    by_name = paths.where(F.col(c.OBJECT_NAME).isin(*names)).select(PATH_ID, "hop")
-    meetings = by_name.union(by_plan)
-    selected = meetings.select(PATH_ID)
-    if with_approach:
-        selected = selected.union(_stopped_before(paths, meetings))
-    selected_paths = checkpoint(paths.join(selected, PATH_ID, "left_semi"))
-
-    plan_ids = [
-        plan_id for (plan_id,) in distinct_rows(selected_paths.dropna(subset=c.PLAN_ID), c.PLAN_ID)
-    ]
-    frames = {"current_paths": selected_paths}
-    for table in (ROUTE_PLANS, ROUTE_CANDIDATES):
-        frames[table.name] = lake.read_or_empty(table.name, c.PLAN_ID, plan_ids)
-    return frames
-
-
-def _stopped_before(paths: DataFrame, meetings: DataFrame) -> DataFrame:
-    """Return the IDs of the paths whose messages stop before they get to one of the queues.
-
-    For example, they wait for the channel to the gateway that would choose the queue's host.
-    `meetings` has the path ID and hop number of each hop that uses one of the queues. A path is
-    selected if its application put to the same name as one of those paths, but it has too few hops
-    to get that far.
-    """
-    # `happens` is false for the hops that only show where a stopped message's route leads.
-    path_ends = paths.groupBy(PATH_ID).agg(
-        F.min_by(c.OBJECT_NAME, "step").alias(c.OBJECT_NAME),
-        F.max(F.when(F.col("happens"), F.col("hop"))).alias("last_hop"),
-    )
-    path_ends = checkpoint(path_ends)
-    first_meetings = (
-        meetings.join(path_ends, PATH_ID).groupBy(c.OBJECT_NAME).agg(F.min("hop").alias("met_at"))
-    )
-    stopped = path_ends.join(checkpoint(first_meetings), c.OBJECT_NAME).where(
-        F.col("last_hop") < F.col("met_at")
-    )
-    return stopped.select(PATH_ID)
+    resolving = {key for key, plan in plans.items() if plan.row[c.RESOLVED_OBJECT] in names}
+    selected = set()
+    for path_id, path in paths.items():
+        for step in path:
+            if step[c.OBJECT_NAME] in names or step[c.PLAN_ID] in resolving:
+                selected.add(path_id)
+                if meetings is not None:
+                    target = path[0][c.OBJECT_NAME]
+                    meetings[target] = min(step[HOP], meetings.get(target, step[HOP]))
+    for path_id, path in paths.items() if meetings else ():
+        # `happens` is false for the hops that only show where a stopped message's route leads.
+        hops = [step[HOP] for step in path if step[HAPPENS]]
+        if meetings and hops and max(hops) < meetings.get(path[0][c.OBJECT_NAME], 0):
+            selected.add(path_id)
+    return selected
 
 
 def _share_in(period: TimeSpan, row: Row) -> HostShare:
@@ -311,20 +248,16 @@ def _share_in(period: TimeSpan, row: Row) -> HostShare:
     return share
 
 
-def _intervals(counts: DataFrame, width: int, zone: tzinfo) -> list[HostInterval]:
-    """Sum each chooser's messages by host, in intervals of about `width` microseconds.
-
-    `counts` is the view `choice_intervals`.
-    """
+def _add_intervals(sums: _IntervalSums, shares: DayShares, width: int, zone: tzinfo) -> None:
+    """Add a day's messages to those of each chooser and host in intervals of about `width`."""
     # The counts are stored in buckets of time, so round the width up to whole buckets.
     whole_buckets = -(-width // BUCKET) * BUCKET
-    start = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, whole_buckets, zone)))
-    host = F.when(F.col("host") != "", F.col("host"))
-    groups = counts.dropna(subset=c.PUT_TIME).groupBy(
-        *_CHOOSER_COLUMNS, start.alias("starts_at"), host.alias("host")
-    )
-    sums = groups.agg(*(F.sum(name).alias(name) for name in _SUMS))
-    return [HostInterval(**row) for row in to_arrow(sums).to_pylist()]
+    start_of = cache(lambda bucket_start: round_down(bucket_start, whole_buckets, zone))
+    for choice in shares.choices:
+        by_start = group_by(shares.buckets_of(choice), lambda bucket: start_of(bucket.start))
+        for start, buckets in by_start.items():
+            for name, amount in choice.sums(buckets).items():
+                sums[choice.chooser, start, choice.host][name] += amount
 
 
 def _order(row: Chosen) -> tuple[object, ...]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, fields, replace
 import pyarrow as pa
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.answers.reading import period_frame
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import (
     DispositionCounts,
@@ -15,7 +16,6 @@ from clwl_spark.lakehouse.counts.dispositions import (
 from clwl_spark.lakehouse.counts.reading import counted_puts, read_counts
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.views.choices import period_shares
 from clwl_spark.routing.options import route_options
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
@@ -29,6 +29,7 @@ from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
+from clwl_spark.tables.published import HOST_SHARES
 from clwl_spark.time_options import ALL_TIME
 from clwl_spark.tools.diagnose.traffic import count_puts
 from clwl_spark.tools.shared import replay
@@ -120,7 +121,8 @@ def past_traffic_shares(context: Context, snapshot_id: str) -> TrafficSharesResu
     )
     groups = hops.groupBy(*PUT, c.VIA, *DESTINATION, IS_FIRST)
     routes = to_arrow(groups.agg(F.sum(WEIGHT).alias(MESSAGE_COUNT)))
-    chosen = period_shares(lake).where("host IS NOT NULL").groupBy(F.col("host").alias(c.DEST_QMGR))
+    shares = period_frame(lake, HOST_SHARES, is_current=True)
+    chosen = shares.where("host IS NOT NULL").groupBy(F.col("host").alias(c.DEST_QMGR))
     hosts = to_arrow(chosen.agg(F.sum(WEIGHT).alias(MESSAGE_COUNT))).to_pylist()
     paths = Paths(open_network(lake, snapshot_id), context.rule_set())
     return TrafficSharesResult(

@@ -36,7 +36,7 @@ FILLED_TABLES = (
     *("paths", "path_counts", "held_messages", "held_paths", "held_counts"),
     *("recorded_results", "recorded_counts", "timeline_gaps", "stored_doubts"),
 )
-REWRITTEN_VIEWS = ("puts", "dispositions_per_hour", "uncounted_outcomes", "outages")
+REWRITTEN_VIEWS = ("puts", "dispositions_per_hour", "outages")
 """Together with `changes-per-day`, these use each expression that is rewritten for Spark."""
 
 

@@ -31,6 +31,7 @@ from support.random_cases.worlds import put_rows
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.derived import route_with_hops
+from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.questions.running import question_sources
 from clwl_spark.lakehouse.questions.sql import Question, all_questions
 from clwl_spark.lakehouse.route.run import RouteOptions
@@ -103,6 +104,7 @@ def lake(spark, tmp_path_factory):
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)
     put_rows(lake, "messages", late)
     route_with_hops(lake, RouteOptions(state_partitions=2), 2, ignore_progress)
+    publish_traffic(lake, "")
     refresh_doubts(Inquiry(Context(lake, read_settings())))
     return lake
 

@@ -170,8 +170,6 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         "counted_applications": ("SELECT * FROM counted_applications", "SKIPPED"),
         "counted_lengths": ("SELECT * FROM counted_lengths", "SKIPPED"),
         "quarantined_periods": ("SELECT * FROM quarantined_periods", "SKIPPED"),
-        # Only a run without hops leaves outcomes uncounted.
-        "uncounted_outcomes": ("SELECT * FROM uncounted_outcomes", "SKIPPED"),
     }
     folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})
     result = lake.validate(outcomes=True, gates=folder)

@@ -27,7 +27,6 @@ from support.random_cases.seed import CASES, SEED
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.choice_changes.listing import list_choice_changes
-from clwl_spark.lakehouse.views.choices import period_shares
 from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
 from clwl_spark.routing.links.hops import paths_by_snapshot
 from clwl_spark.routing.planning.plans import RuleSet
@@ -241,17 +240,6 @@ def test_a_period_cuts_stretches_and_still_adds_up(lake, opened):
     assert ends_in_shares(rows) == ends_in_traffic(traffic)
     assert all(period.since <= row.starts_at < row.ends_at <= period.until for row in rows)
     assert not any(row.change for row in rows if row.starts_at == period.since)
-
-
-def test_the_shares_of_all_queues_can_stand_in_for_those_of_one(lake, shares):
-    all_shares = period_shares(lake)
-    # A name that only a later hop uses can select a part of an application's paths.
-    first_names = {row.object_name for row in shares.rows}
-    later_names = {row.at_object_name for row in shares.rows} - first_names
-    for name in [shares.rows[0].object_name, *sorted(later_names)[:2]]:
-        computed = read_host_shares(lake, [name], with_approach=True)
-        assert computed.rows
-        assert read_host_shares(lake, [name], with_approach=True, all_shares=all_shares) == computed
 
 
 def hosts_in_explanation(explanation):

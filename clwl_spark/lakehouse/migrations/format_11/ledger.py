@@ -26,6 +26,7 @@ from clwl_spark.spark.filesystem.locations import is_uri, join_path
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
+    DATA_CHANGES,
     IN_LEDGER,
     INTERNAL,
     LEDGER,
@@ -137,12 +138,26 @@ def _drop(lake: Lake, name: str) -> None:
             file.unlink()
     elif not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
         old.drop(name)
-    if name not in INTERNAL and lake.backend.shows_files:
-        # This also keeps an earlier release from creating the table, and loading every file again.
+    if name not in INTERNAL:
+        _leave_signpost(lake, name)
+
+
+def stop_earlier_expiry(upgrade: Upgrade) -> None:
+    """Keep `maintain --expire-before` of a release before 2.0 from deleting rows here.
+
+    Its first write is to `data_changes`, which it would otherwise create.
+    """
+    if upgrade.lake.read_property(PLAIN_NAMES):
+        _leave_signpost(upgrade.lake, DATA_CHANGES.name)
+
+
+def _leave_signpost(lake: Lake, name: str) -> None:
+    """Say where a table's rows are. That also keeps an earlier release from creating the table."""
+    if lake.backend.shows_files:
         text = (
             f"The rows of this table are in {LEDGER.name}. Read them with lake.table('{name}').\n"
         )
-        write_new(join_path(old.path(name), _SIGNPOST), text)
+        write_new(join_path(lake.delta_tables.path(name), _SIGNPOST), text)
 
 
 def _copies(lake: Lake) -> dict[str, _Copy]:

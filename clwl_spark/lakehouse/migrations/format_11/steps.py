@@ -23,13 +23,11 @@ from clwl_spark.lakehouse.migrations.format_11 import (
     validations,
 )
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
-from clwl_spark.lakehouse.views.stored import update_stored_views
 
 
 def refresh_derived(upgrade: Upgrade) -> None:
-    """Bring the counts, the waits and a catalog's views up to date."""
+    """Bring the counts and the waits up to date."""
     refresh_endings(upgrade.context.lake, upgrade.context.settings.exit)
-    update_stored_views(upgrade.lake)
 
 
 STEPS: Final = (

@@ -3,6 +3,8 @@
 from typing import Final
 
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
+from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
+from clwl_spark.lakehouse.migrations.format_12 import published
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 
@@ -12,4 +14,10 @@ def add_columns(upgrade: Upgrade) -> None:
     upgrade.tables += [gap for gap in gaps if gap.columns or gap.checks]
 
 
-STEPS: Final = (add_columns,)
+STEPS: Final = (
+    published.create_tables,
+    add_columns,
+    stop_earlier_expiry,
+    published.publish_old_days,
+    published.replace_views,
+)

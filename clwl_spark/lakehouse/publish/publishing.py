@@ -1,0 +1,281 @@
+"""Replace the published rows of the days that are out of date.
+
+Each table gets one commit for all of those days, so a reader sees a day's old rows or its new ones.
+The days stay out of date in the record until the last table is written, so the next writer repeats
+what a killed one has begun. Only the many days of a migration take several commits.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from datetime import date
+from typing import Final
+
+import pyarrow as pa
+import pyarrow.csv
+import xxhash
+
+from clwl_spark.errors import LakeBusyError
+from clwl_spark.lakehouse.answers.days import day_of, days_within, times_of_days, whole_days
+from clwl_spark.lakehouse.answers.final_counts import derive_final_counts
+from clwl_spark.lakehouse.answers.host_shares import DayShares
+from clwl_spark.lakehouse.answers.record import BEING_WRITTEN, PublishedDays, input_digests
+from clwl_spark.lakehouse.answers.stretches import Stretches, stretch_rows, stretches_before
+from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
+from clwl_spark.lakehouse.backlogs.release import outdated_waits
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.counts.writing import refresh_counts
+from clwl_spark.lakehouse.derived import refresh_endings
+from clwl_spark.lakehouse.findings.marks import mark_days_due
+from clwl_spark.lakehouse.runs.lock import exclusively
+from clwl_spark.lakehouse.runs.runs import is_running
+from clwl_spark.lakehouse.runs.staleness import expired_before
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import current_versions, read_mark
+from clwl_spark.lakehouse.store.sizing import sized_for_counts
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges, micros_or
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.verdicts.publishing import publish_verdicts
+from clwl_spark.spark.embedded import queries_released
+from clwl_spark.spark.frames import distinct_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.materialize import releasing
+from clwl_spark.tables import COUNT_MARKS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, Table
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.counts import PUT_DATE
+from clwl_spark.tables.published import (
+    DAY_TABLES,
+    FINAL_COUNTS,
+    HOST_LOAD,
+    HOST_SHARES,
+    STRETCHES,
+    TRAFFIC,
+)
+from clwl_spark.tables.timestamps import FIRST
+from clwl_spark.time_options import ALL_TIME
+
+_MAX_COUNT_ROWS: Final = 300_000
+"""Days are derived and committed together until they have this many rows of counts."""
+_MAX_DAYS: Final = 62
+
+DayRows = Mapping[Table, pa.Table]
+
+
+def publish(context: Context) -> None:
+    """Bring all published tables up to date, `verdicts` last. Every command that writes ends so.
+
+    If another process has the lake's lock, that one does it when it ends.
+    """
+    publish_traffic(context.lake, context.settings.exit)
+    with suppress(LakeBusyError):
+        publish_verdicts(context)
+
+
+def publish_traffic(
+    lake: Lake, exit_function: str, *, patience: float = 0.0, as_it_is: bool = False
+) -> None:
+    """Replace the outdated days in the tables that follow from the counts, and mark verdicts due.
+
+    The daily job calls this before its gates, and publishes the verdicts after them.
+
+    The days whose results a killed run has left incomplete keep their old rows until it is resumed.
+
+    Args:
+        exit_function: the workload exit, with which any outdated waits are followed again.
+        patience: the seconds to wait for the lake's lock. With 0, a busy lake is left as it is.
+        as_it_is: also publish incomplete days, because they have no old rows to keep.
+    """
+    lake = replace(lake, span=ALL_TIME)
+    lake.look_again()
+    if not (lake.is_stored and _has_had_puts(lake)):
+        return
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(exclusively(lake, patience))
+        except LakeBusyError:
+            if patience:
+                raise
+            return
+        stack.enter_context(lake.remembering_looks())
+        incomplete = _complete_results(lake, exit_function)
+        record, days = _publish_days(lake, NEVER if as_it_is else incomplete)
+        mark_days_due(lake, days)
+        if as_it_is:
+            record = replace(record, pending=incomplete)
+        if record != PublishedDays.read(lake):
+            record.write(lake)
+
+
+def _has_had_puts(lake: Lake) -> bool:
+    is_published = PublishedDays.read(lake).number > 0
+    return is_published or any(lake.count(table.name) for table in (MESSAGES, OUTCOMES))
+
+
+def _complete_results(lake: Lake, exit_function: str) -> TimeRanges:
+    """Count what is not counted, and follow its waits. Return the put times where that fails.
+
+    That is work after --hops 0, a kill, or another program's commit. New snapshots and events
+    are left to the next run, and raise a doubt until then.
+    """
+    if is_running(lake):
+        return ALWAYS
+    is_recounted = refresh_counts(lake)
+    incomplete = NEVER
+    if lake.count(HOPS.name) or lake.count(HELD_COUNTS.name):
+        incomplete = outdated_waits(lake).new_hops
+        if incomplete or is_recounted:
+            refresh_endings(lake, exit_function)
+            incomplete = outdated_waits(lake).new_hops
+    counts = read_mark(lake, COUNT_MARKS)
+    return incomplete | (counts.pending if counts.versions else NEVER)
+
+
+def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, list[date]]:
+    """Replace the outdated days before the first `incomplete` one.
+
+    Returns:
+        The record to store, and the days that need a new verdict.
+    """
+    zone = lake_zone(lake)
+    record = PublishedDays.read(lake)
+    inputs = input_digests(lake)
+    outdated = record.outdated(lake, inputs)
+    if record.changed_by_others(lake):
+        outdated = ALWAYS
+        stored_days = {*record.days, *_stored_days(lake)}
+        record = replace(record, days=dict.fromkeys(sorted(stored_days), BEING_WRITTEN))
+    # A day's shares continue those of the day before, so an incomplete day holds up all later ones.
+    held_up = whole_days(TimeRanges.of([(incomplete.start, END)]), zone)
+    outdated = whole_days(outdated, zone)
+    if not outdated & ~held_up:
+        return PublishedDays.read(lake), []
+
+    record = replace(record, pending=outdated, inputs=inputs, versions={})
+    old_days = record.days
+    horizon = micros_or(expired_before(lake), FIRST)
+    expired = ~whole_days(TimeRanges.of([(horizon, END)]), zone)
+    record = _remove_expired(lake, record, days_within(record.days, expired, zone))
+
+    # For the same reason, the days after an outdated one are derived too, and may be the same.
+    later = TimeRanges.of([((outdated & ~expired).start, END)])
+    sizes = Counter(dict.fromkeys(days_within(record.days, later, zone), 0))
+    sizes.update(_count_rows_by_day(lake, later & ~held_up))
+    days = days_within(sizes, later & ~held_up, zone)
+    stretches = stretches_before(lake, days[0], record.days) if days else {}
+    for batch in _batches(days, sizes):
+        with queries_released(lake.spark), releasing():
+            record = _replace_days(lake, record, batch, _derive_days(lake, batch, stretches))
+
+    all_days = {*old_days, *record.days}
+    changed = {day for day in all_days if old_days.get(day) != record.days.get(day)}
+    needs_verdict = changed.union(days_within(all_days, outdated & ~held_up, zone))
+    # The days that were held up have to continue the stretches of those that have changed.
+    pending = held_up if changed else outdated & held_up
+    versions = current_versions(lake, DAY_TABLES)
+    return replace(record, pending=pending, versions=versions), sorted(needs_verdict)
+
+
+def _count_rows_by_day(lake: Lake, times: TimeRanges) -> Counter[date]:
+    """Return the days that have counts at some put times, each with its number of rows."""
+    counts = lake.read_times(PATH_COUNTS.name, times)
+    rows = rows_at_hand(counts)
+    if rows is None:
+        with sized_for_counts(lake.during(times.hull)):
+            buckets = to_arrow(counts.groupBy(c.PUT_TIME).count())
+    else:
+        buckets = rows.group_by(c.PUT_TIME).aggregate([([], "count_all")])
+    zone = lake_zone(lake)
+    sizes: Counter[date] = Counter()
+    for start, size in zip(buckets[0].cast(pa.int64()).to_pylist(), buckets[1], strict=True):
+        if start is not None:
+            sizes[day_of(start, zone)] += size.as_py()
+    return sizes
+
+
+def _stored_days(lake: Lake) -> Iterator[date]:
+    """Yield the days that have rows in any published table, whatever the record says."""
+    for table in DAY_TABLES:
+        for (day,) in distinct_rows(lake.read_or_empty(table.name), PUT_DATE):
+            if isinstance(day, date):
+                yield day
+
+
+def _batches(days: Iterable[date], sizes: Mapping[date, int]) -> Iterator[list[date]]:
+    """Divide days into groups that are small enough to be held in memory."""
+    batch: list[date] = []
+    for day in days:
+        batch.append(day)
+        if len(batch) == _MAX_DAYS or sum(sizes[each] for each in batch) >= _MAX_COUNT_ROWS:
+            yield batch
+            batch = []
+    if batch:
+        yield batch
+
+
+def _derive_days(lake: Lake, days: Sequence[date], stretches: Stretches) -> dict[date, DayRows]:
+    """Derive the rows of those among some days that have messages, and advance the `stretches`."""
+    period = lake.during(times_of_days(days, lake_zone(lake)).hull)
+    with sized_for_counts(period):
+        counts = derive_final_counts(period)
+    rows: dict[date, DayRows] = {}
+    for day, final in counts.by_day():
+        traffic = traffic_rows(final)
+        shares = DayShares(day, final, stretches).rows()
+        rows[day] = {
+            STRETCHES: stretch_rows(lake, day, stretches),
+            FINAL_COUNTS: final.counts,
+            TRAFFIC: traffic,
+            HOST_LOAD: host_load_rows(lake, day, traffic),
+            HOST_SHARES: shares,
+        }
+    return rows
+
+
+def _replace_days(
+    lake: Lake, record: PublishedDays, days: Sequence[date], rows: Mapping[date, DayRows]
+) -> PublishedDays:
+    """Store those of some days whose `rows` differ from the published ones. Return the record."""
+    digests = {day: _digest(of_day.values()) for day, of_day in rows.items()}
+    changed = [day for day in {*days, *rows} if digests.get(day) != record.days.get(day)]
+    if not changed:
+        return record
+
+    # A day that is written only because an earlier one changed must be repeated after a kill too.
+    pending = record.pending | times_of_days(changed, lake_zone(lake))
+    unfinished = {**record.days, **dict.fromkeys(changed, BEING_WRITTEN)}
+    replace(record, days=unfinished, pending=pending).write(lake)
+    for table in DAY_TABLES:
+        parts = [rows[day][table] for day in sorted(changed) if day in rows]
+        no_rows = table.arrow(table.names).empty_table()
+        lake.replace_days(table.name, pa.concat_tables([no_rows, *parts]), changed)
+    kept = {day: digest for day, digest in record.days.items() if day not in changed}
+    return replace(record, days={**kept, **digests}, pending=pending)
+
+
+def _remove_expired(lake: Lake, record: PublishedDays, days: Sequence[date]) -> PublishedDays:
+    """Delete the rows of expired days, and return the record without them."""
+    if not days:
+        return record
+    record.write(lake)
+    for table in DAY_TABLES:
+        if table is not STRETCHES:
+            lake.replace_days(table.name, table.arrow(table.names).empty_table(), days)
+    # The last of these days keeps its stretches, which the remaining days continue.
+    lake.delete_before(STRETCHES.name, c.PUT_TIME, times_of_days(days[-1:], lake_zone(lake)).start)
+    return replace(record, days={day: text for day, text in record.days.items() if day > days[-1]})
+
+
+def _digest(tables: Iterable[pa.Table]) -> str:
+    """Hash the values of some tables, whatever their layout in memory."""
+    digest = xxhash.xxh64()
+    for rows in tables:
+        # Arrow is slow to write a time as text.
+        columns = [
+            column.cast(pa.int64()) if pa.types.is_timestamp(column.type) else column
+            for column in rows.columns
+        ]
+        text = pa.BufferOutputStream()
+        pyarrow.csv.write_csv(pa.table(columns, names=rows.column_names), text)
+        digest.update(text.getvalue())
+    return digest.hexdigest()

@@ -1,0 +1,200 @@
+"""The published tables have whole days, whatever changes a day and wherever a writer is killed."""
+
+import shutil
+from collections import Counter
+from datetime import date
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from deltalake import DeltaTable
+from support.lakes.lake_rows import stored_rows
+
+import clwl_spark as cw
+
+MONDAY, TUESDAY, WEDNESDAY = "2026-09-14", "2026-09-15", "2026-09-16"
+TABLES = ("traffic", "host_load", "host_shares")
+JOB = {"feed": "pay", "fail_on": "never"}
+START = f"{MONDAY}T00:00Z"
+RECEIVERS = [("SHOP", "F"), ("GW", "F"), ("GW", "B"), ("BANK1", "B"), ("BANK2", "B")]
+UPLINK = {START: "RUNNING", f"{TUESDAY}T08:00Z": "RETRYING", f"{TUESDAY}T12:00Z": "RUNNING"}
+
+
+def topology():
+    """SHOP puts to PAY.IN, which GW forwards to two banks. Tuesday's puts wait for GW."""
+    queue = {"at": START, "qtype": "QLOCAL", "cluster": "B", "defbind": "NOTFIXED"}
+    alias = {"qmgr": "GW", "queue": "PAY.IN", "qtype": "QALIAS", "cluster": "F", "target": "PAY"}
+    uplink = {"qmgr": "SHOP", "channel": "F.GW", "chltype": "CLUSSDR", "remote_qmgr": "GW"}
+    rows = {
+        "queue_managers": [{"at": START, "qmgr": name} for name in dict(RECEIVERS)],
+        "cluster_channels": [
+            {"at": START, "qmgr": name, "channel": f"{cluster}.{name}", "cluster": cluster}
+            for name, cluster in RECEIVERS
+        ],
+        "queues": [
+            queue | alias,
+            *(queue | {"qmgr": name, "queue": "PAY"} for name in ("BANK1", "BANK2")),
+        ],
+        "channel_status": [uplink | {"at": at, "status": status} for at, status in UPLINK.items()],
+    }
+    return {name: pd.DataFrame(of_table) for name, of_table in rows.items()}
+
+
+def puts(day, count=6):
+    times = [f"{day}T09:{minute:02}:00Z" for minute in range(count)]
+    return pd.DataFrame({"qmgr": "SHOP", "object_name": "PAY.IN", "put_time": times})
+
+
+def days_of(rows):
+    """Return a table's rows by their day, without the ID that each run gives them."""
+    by_day = {}
+    for row in rows.to_pylist():
+        cells = repr({name: value for name, value in row.items() if name != "run_id"})
+        by_day.setdefault(row["put_date"], Counter())[cells] += 1
+    return by_day
+
+
+def published(folder):
+    return {table: days_of(stored_rows(folder, table)) for table in TABLES}
+
+
+def progress(folder):
+    """Count the messages of `traffic` by day and progress, as any Delta reader would."""
+    totals = Counter()
+    for row in stored_rows(folder, "traffic").to_pylist():
+        totals[str(row["put_date"]), row["progress"]] += row["messages"]
+    return totals
+
+
+def commits(folder):
+    files = Path(folder).glob("*/_delta_log/*[0-9].json")
+    return sorted(files, key=lambda file: file.stat().st_mtime_ns)
+
+
+def as_of(folder, commit, target):
+    """Copy a lake as it was right after a commit, which is also what a kill leaves."""
+    files = commits(folder)
+    shutil.copytree(folder, target)
+    for file in files[files.index(commit) + 1 :]:
+        log = target / file.parent.relative_to(folder)
+        if int(file.stem) == 0:
+            shutil.rmtree(log.parent)
+        for later in log.glob(f"{file.stem}.*"):
+            if "checkpoint" in later.name:
+                (log / "_last_checkpoint").unlink(missing_ok=True)
+            later.unlink()
+    return target
+
+
+@pytest.fixture(scope="module")
+def tuesday(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("published") / "lake"
+    lake = cw.lake(folder, spark=spark, create=True)
+    lake.daily(topology(), puts(TUESDAY), as_of="at", time_zone="UTC", period=TUESDAY, **JOB)
+    return folder
+
+
+@pytest.fixture
+def folder(tuesday, tmp_path):
+    return shutil.copytree(tuesday, tmp_path / "lake")
+
+
+@pytest.fixture
+def lake(spark, folder):
+    return cw.lake(folder, spark=spark)
+
+
+@pytest.mark.core
+def test_a_reader_sees_only_old_or_new_days_in_a_night_a_backfill_and_a_rerun(lake, folder):
+    assert progress(folder) == {(TUESDAY, "arrived_late"): 6}
+    assert [DeltaTable(folder / table).version() for table in TABLES] == [1, 1, 1]
+    for day, count in ((MONDAY, 6), (MONDAY, 7)):
+        old = published(folder)
+        versions = {table: DeltaTable(folder / table).version() for table in TABLES}
+        lake.daily(records=puts(day, count), period=day, **JOB)
+        # One commit leads from the old rows to the new ones, so a reader has nothing else to see.
+        for table, rows in published(folder).items():
+            assert DeltaTable(folder / table).version() == versions[table] + 1
+            assert rows != old[table]
+
+    assert progress(folder) == {(MONDAY, "arrived"): 7, (TUESDAY, "arrived_late"): 6}
+    loads = lake.sql(f"SELECT host, messages FROM host_load WHERE put_date = '{MONDAY}'")  # noqa: S608
+    assert sorted(map(tuple, loads.collect())) == [("BANK1", 4), ("BANK2", 3)]
+    # The gateway's choice has stayed the same since Monday, although that day was published last.
+    shares = stored_rows(folder, "host_shares").to_pylist()
+    assert {row["changed_at"].date() for row in shares if row["qmgr"] == "GW"} == {
+        date(2026, 9, 14)
+    }
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_the_next_writer_finishes_what_a_kill_has_left(spark, lake, folder, tmp_path):
+    lake.load_frame(puts(MONDAY), feed="pay", period=MONDAY)
+    old = published(folder)
+    before = len(commits(folder))
+    lake.route()
+    new = published(folder)
+
+    later = commits(folder)[before:]
+    tables = [commit.parent.parent.name for commit in later]
+    for name in ("hops", "_clwl_path_counts", "_clwl_final_counts", "traffic", "host_shares"):
+        killed = as_of(folder, later[tables.index(name)], tmp_path / name)
+        opened = cw.lake(killed, spark=spark)
+        # This writer does not resume a run, and must not publish a part of one.
+        opened.maintain()
+        assert published(killed) in (old, new), name
+        opened.route()
+        assert published(killed) == new, name
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_the_next_writer_repairs_what_another_program_has_changed(lake, folder):
+    right = published(folder)
+    DeltaTable(folder / "host_load").delete("host = 'BANK1'")
+    DeltaTable(folder / "traffic").update({"put_date": "DATE '2020-01-01'"})
+    lake.maintain()
+    assert published(folder) == right
+
+    for table in ("outcomes", "hops"):
+        DeltaTable(folder / table).delete(f"put_time >= '{TUESDAY}T09:04:00Z'")
+    lake.maintain()
+    assert progress(folder) == {(TUESDAY, "arrived_late"): 4}
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_whatever_changes_a_day_publishes_it(lake, folder):
+    lake.load_frame(puts(WEDNESDAY), feed="pay", period=WEDNESDAY)
+    for _ in lake.follow(poll="1s"):
+        break
+    both = {(TUESDAY, "arrived_late"): 6, (WEDNESDAY, "arrived"): 6}
+    assert progress(folder) == both
+
+    lake.init(time_zone="Pacific/Honolulu")
+    assert progress(folder) == {(MONDAY, "arrived_late"): 6, (TUESDAY, "arrived"): 6}
+    lake.init(time_zone="UTC")
+    assert progress(folder) == both
+
+    wednesday = {table: days[date(2026, 9, 16)] for table, days in published(folder).items()}
+    lake.maintain(expire_before=WEDNESDAY)
+    assert published(folder) == {
+        table: {date(2026, 9, 16): rows} for table, rows in wednesday.items()
+    }
+
+    lake.unload(*stored_rows(folder, "messages")["load_id"].unique().to_pylist())
+    lake.restate()
+    assert published(folder) == {table: {} for table in TABLES}
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_period_that_cuts_ten_minutes_has_only_its_own_puts(lake):
+    period = {"since": f"{TUESDAY}T09:02Z", "until": f"{TUESDAY}T09:05Z"}
+    counts = {"traffic": "messages", "host_load": "messages", "host_shares": "arrived"}
+    for table, column in counts.items():
+        query = f"SELECT sum({column}) FROM {table}"  # noqa: S608
+        assert lake.sql(query, **period).collect()[0][0] == 3
+        assert lake.sql(query, until=TUESDAY).collect()[0][0] is None
+        assert lake.sql(query, since=TUESDAY).collect()[0][0] == 6
