@@ -482,7 +482,7 @@ def _outcome(found: _Measured, required: Requirement) -> CaseOutcome:
 def loaded_groups(fact: LoadFact, loads: Loads) -> dict[str, list[Loaded]]:
     """Return what counts for each host or channel of a limit, by its `load_name`."""
     groups: dict[str, list[Loaded]] = defaultdict(list)
-    for key in loads.messages:
+    for key in loads.with_messages(fact, lambda key: limited_gauge(fact, key) is not None):
         if gauge := limited_gauge(fact, key):
             groups[load_name(fact, gauge.host, gauge.channel)].append(key)
     return groups

@@ -9,7 +9,7 @@ go, and with the puts in their real order, which `Loads.risk` checks.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -172,12 +172,19 @@ class _Nodes:
     def __init__(self) -> None:
         self.keys: list[_Node] = []
         self.numbers: dict[_Node, int] = {}
+        self._selections: dict[Hashable, list[bool]] = {}
 
     def number(self, key: _Node) -> int:
         number = self.numbers.setdefault(key, len(self.keys))
         if number == len(self.keys):
             self.keys.append(key)
         return number
+
+    def select(self, name: Hashable, accepts: Callable[[Loaded], bool]) -> NDArray[np.bool_]:
+        """Return by node whether it passes a test. For one `name`, each node is tested once."""
+        tested = self._selections.setdefault(name, [])
+        tested += [isinstance(key, Loaded) and accepts(key) for key in self.keys[len(tested) :]]
+        return np.array(tested, np.bool_)
 
 
 @dataclass(frozen=True)
@@ -195,6 +202,13 @@ class Loads:
         by_node = self._flows.circuit.messages.round(_DIGITS)
         used = self._loaded(np.count_nonzero(by_node, axis=1) > 0)
         return {key: by_node[self._flows.nodes.numbers[key]] for key in used}
+
+    def with_messages(self, name: Hashable, accepts: Callable[[Loaded], bool]) -> list[Loaded]:
+        """Return the keys of `messages` that pass a test. All cases share its results by `name`."""
+        messages = self._flows.circuit.messages
+        # A later case can number more nodes.
+        is_accepted = self._flows.nodes.select(name, accepts)[: len(messages)]
+        return self._loaded(is_accepted & messages.round(_DIGITS).any(axis=1))
 
     @property
     def altered(self) -> list[Loaded]:
