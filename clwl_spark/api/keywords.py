@@ -31,15 +31,17 @@ _RENAMED: Final = {
     "topology_table": ("topology", "paths"),
 }
 """The keywords that can stand for an option, if the function has none of the same name."""
+_FLAGS: Final = {"true": True, "false": False}
 _OPTION: Final = re.compile(
     r"""
     `clwl\ [^`]*` | \bclwl\ [a-z-]+\ (?:\S+\ ){0,2}--[a-z].*  # A command keeps its options.
-    | (?<![^\s(]) --(?P<name>[a-z]+(?:-[a-z]+)*) (?=[.,:;)]*(?:\s|$))
+    | (?<![^\s(`]) --(?P<name>[a-z]+(?:-[a-z]+)*) (?=[`.,:;)]*(?:\s|$))
       # A word in lower case is the rest of the sentence, except after these options.
       (?:\ (?:(?<=--engine\ )|(?<=--method\ )|(?<=--duplicates\ )
             |(?<=--feed\ )(?!and\ )(?=\S+\ (?:and\ )?--period)
             |(?![a-z]+[.,:;)]*(?:\s|$)|[-(]))
-        (?P<value>'[^']*'|"[^"]*"|\S+?) (?=[.,:;)]*(?:\s|$))
+        (?P<value>'[^']*'|"[^"]*"|\S+?) (?=[`.,:;)]*(?:\s|$))
+        (?P<others>(?:\ --(?P=name)\ [^\s`]+(?=[`\s]))*)  # A repeated option is a list.
       )?
     """,
     re.VERBOSE,
@@ -76,14 +78,18 @@ def with_keywords(text: str, keywords: Keywords) -> str:
             if known.get(keyword) is bool:
                 return match[0].replace(f"--{match['name']}", f"{keyword}=True", 1)
             if keyword in known:
-                return f"{keyword}={_literal(match['value'] or '')}"
+                others = (match["others"] or "").split()[1::2]
+                return f"{keyword}={_literal(match['value'] or '', *others)}"
         return match[0]
 
     return _OPTION.sub(replace, text)
 
 
-def _literal(value: str) -> str:
-    if re.fullmatch(r"|-?\d+(\.\d+)?|['\"].*", value):
-        return value
-    key, equals, item = value.partition("=")
-    return repr({key: item} if equals else value)
+def _literal(first: str, *others: str) -> str:
+    if not others and re.fullmatch(r"|-?\d+(\.\d+)?|['\"].*", first):
+        return first
+    values = [value.strip("'\"") for value in (first, *others)]
+    if all("=" in value for value in values):
+        pairs = (value.split("=", 1) for value in values)
+        return repr({key: _FLAGS.get(item, item) for key, item in pairs})
+    return repr(values if others else first)

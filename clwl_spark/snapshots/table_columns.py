@@ -273,7 +273,10 @@ def _stated_fields(table: Table, names: Collection[str], fields: Fields) -> dict
     stated = {}
     for column in readable_columns(table):
         field = _field_of(table, column, fields)
-        if field is not None and (name := split_zone(column, field)[0]) in ("", *names):
+        if field is None:
+            continue
+        name, _ = split_zone(column, field)
+        if name in ("", *names):
             stated[column] = name
     return stated
 

@@ -117,6 +117,18 @@ def test_bad_input_is_refused(spark, topology, change, options, error, words):
 
 
 @pytest.mark.slow
+def test_check_doubts_multiplied_messages_unless_a_column_tells_them_apart(spark, topology):
+    orders = puts(spark, 18).withColumnRenamed("put_seq", "line")
+    time = F.timestamp_seconds(int(NOON.timestamp()) + F.col("line") % 6 * 700)
+    orders = orders.withColumn("put_time", time)
+    verdicts = [
+        cw.check(cw.route(messages, topology), topology, messages=messages, state=None).verdict
+        for messages in (orders, orders.drop("line"))
+    ]
+    assert verdicts == ["ok", "unknown"]
+
+
+@pytest.mark.slow
 def test_check_finds_changed_and_lost_outcomes_and_runs_own_gates(spark, topology, tmp_path):
     messages = puts(spark, 10)
     outcomes = cw.route(messages, topology, hops=0)

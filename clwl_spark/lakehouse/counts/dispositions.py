@@ -42,7 +42,7 @@ from clwl_spark.routing.plans.classes import COUNT
 from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_rows, to_arrow
-from clwl_spark.tables import HOP_ENDINGS, HOPS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import DELAYED_UNTIL
 from clwl_spark.tables.counts import LAST_PUT, OUTCOME_HOP, WEIGHT
@@ -138,6 +138,8 @@ class DispositionCounts:
     """The keys of the root causes that the previous job did not report. They rank first."""
     scraped_senders: Collection[str] = ()
     """The queue managers that have the status of some channels from scrapes."""
+    captured_senders: Collection[str] = ()
+    """Those whose status was captured at some time, although some messages may lack it."""
 
     def without(self, removed: Sequence[EndingCount]) -> "DispositionCounts":
         """Return these counts less some messages, which are matched by ending and not by put."""
@@ -239,14 +241,17 @@ class DispositionCounts:
     def _assumptions_text(self) -> str:
         """Name the channel statuses and dynamic queues that were only assumed."""
         assumed = (count.ending for count in self.counts if count.ending.cause == NO_STATUS)
-        missing_status = describe_missing_status(
-            f"{ending.channel} on {ending.qmgr}"
-            if ending.qmgr in self.scraped_senders
-            else ending.qmgr
-            for ending in assumed
-        )
+        missing_status = describe_missing_status(map(self._without_status, assumed))
         dynamic_queues = describe_dynamic_queues(ending for ending, _ in self.endings)
         return f"{missing_status} {dynamic_queues}".strip()
+
+    def _without_status(self, ending: Ending) -> str:
+        """Name what lacks a status, so that a sender which has some does not seem to have none."""
+        if ending.qmgr in self.scraped_senders:
+            return f"{ending.channel} on {ending.qmgr}"
+        if ending.qmgr in self.captured_senders:
+            return f"{ending.qmgr} at the time of some messages"
+        return ending.qmgr
 
     def _undelivered_text(self, total: str) -> str:
         """Report how many messages wait and fail, such as "3 of 9 messages do not arrive"."""
@@ -571,7 +576,7 @@ def _without_scraped_assumptions(lake: Lake, counts: DispositionCounts) -> Dispo
     until = micros_or(lake.span.until, END)
     listed = {channel for channel, time in first_listings(lake).items() if time < until}
     scraped = {qmgr for qmgr, _ in listed}
-    # The notes that release 2.0 has stored name no channel.
+    # A note that names no channel is about its sender as a whole.
     listed |= {(qmgr, "") for qmgr in scraped}
     others = [
         count
@@ -579,7 +584,9 @@ def _without_scraped_assumptions(lake: Lake, counts: DispositionCounts) -> Dispo
         if count.ending.cause != NO_STATUS
         or (count.ending.qmgr, count.ending.channel) not in listed
     ]
-    return replace(counts, counts=others, scraped_senders=scraped)
+    statuses = (lake.in_memory(table, names=[c.QMGR])[c.QMGR] for table in STATUS_TABLES)
+    captured = {qmgr for column in statuses for qmgr in column.unique().to_pylist()}
+    return replace(counts, counts=others, scraped_senders=scraped, captured_senders=captured)
 
 
 def count_by_put(completed: CompletedHops, collect: Collect) -> Sequence[EndingCount]:

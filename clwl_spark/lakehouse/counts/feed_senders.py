@@ -49,7 +49,7 @@ def senders_to_text(senders: Mapping[str, Sender]) -> str:
 
 
 def _senders_of(load: Row) -> dict[str, Sender]:
-    return {qmgr: Sender(*cells) for qmgr, cells in json.loads(load[SENDERS] or "{}").items()}
+    return {qmgr: Sender(*cells) for qmgr, cells in json.loads(load[SENDERS]).items()}
 
 
 def expected_columns(
@@ -97,8 +97,7 @@ def read_feed_volume(loads: Iterable[Row], since: datetime, zone: tzinfo) -> Fee
         period = TimeRanges.during(TimeSpan(load[SINCE], load[UNTIL]))
         current = period & ~replaced
         replaced |= period
-        # Earlier releases stored no senders.
-        if load[UNLOADED_AT] or load[SENDERS] is None:
+        if load[UNLOADED_AT]:
             continue
         delivered |= current & TimeRanges.during(TimeSpan(None, load[c.LOADED_AT]))
         start = to_epoch_micros(load[SINCE])

@@ -185,7 +185,8 @@ def _deliveries_of(
     times = sorted(exports)
 
     def repeats(position: int) -> bool:
-        earlier, later = exports[times[position - 1]], exports[times[position]]
+        earlier = exports[times[position - 1]]
+        later = exports[times[position]]
         return is_same(earlier[c.SNAPSHOT_ID], later[c.SNAPSHOT_ID])
 
     # Queue managers can be exported in turn, and some have no rows in this table.

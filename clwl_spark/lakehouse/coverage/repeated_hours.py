@@ -22,12 +22,11 @@ def repeated_hour_holes(context: Context) -> Iterator[SourcePeriod]:
     names = [c.SNAPSHOT_ID, c.TABLE, "fingerprint"]
     rows = column_tuples(lake.in_memory(TABLE_CAPTURES.name, names=names), *names)
     in_use = {head.snapshot_id for head in snapshot_catalog(lake, or_empty=True).valid}
-    changes = {
-        (table, period)
-        for snapshot_id, table, fingerprint in rows
-        if snapshot_id in in_use and (period := uncertain_period(fingerprint))
-    }
+    captures = {(table, fingerprint) for name, table, fingerprint in rows if name in in_use}
+    changes = {(table, uncertain_period(fingerprint)) for table, fingerprint in captures}
     for table, period in changes:
+        if period is None:
+            continue
         kind = SourceKind.STATUS if table in STATUS_TABLES else SourceKind.DEFINITIONS
         reason = f"table '{table}' changes at a local time that occurs twice as the clocks go back"
         yield SourcePeriod(kind, "", *period, Hole(HoleKind.CAPTURE_GAP, reason, _REMEDY, table))

@@ -8,11 +8,11 @@ from dataclasses import replace
 from datetime import date, timedelta
 from typing import Annotated, Final
 
-from pydantic import BaseModel, Field, model_validator
+from pydantic import BaseModel, Field
 
 from clwl_spark.lakehouse.context import Context
 
-_PROPERTY: Final = "schedule@"
+SCHEDULE_PROPERTY: Final = "schedule@"
 """The lake's property is named by this and a feed, or by this alone for the last job of all."""
 
 
@@ -24,36 +24,27 @@ class _Schedule(BaseModel):
     max_dump_lag: timedelta
     status_lists_only_trouble: bool
     volume_quiet_days: tuple[Annotated[date | str, Field(union_mode="left_to_right")], ...]
-    max_empty_days: int = 0
-
-    @model_validator(mode="before")
-    @classmethod
-    def _from_release_2(cls, stored: object) -> object:
-        """Release 2.0 stored its default for `max_dump_age` as if the user had stated it."""
-        if not isinstance(stored, dict) or "max_status_age" in stored:
-            return stored
-        stated = {"P3D": None}.get(stored["max_dump_age"], stored["max_dump_age"])
-        return stored | {"max_dump_age": stated, "max_status_age": None}
+    max_empty_days: int
 
 
 def store_schedule(context: Context, feed: str = "") -> None:
     """Store a starting job's settings in place of the previous job's."""
     is_stated = not context.settings.model_fields_set.isdisjoint(_Schedule.model_fields)
-    if not (is_stated or feed or context.lake.read_property(_PROPERTY)):
+    if not (is_stated or feed or context.lake.read_property(SCHEDULE_PROPERTY)):
         return  # Every reader has the defaults anyway.
     schedule = _Schedule.model_validate(context.settings, from_attributes=True)
-    for name in {_PROPERTY, _PROPERTY + feed}:
+    for name in {SCHEDULE_PROPERTY, SCHEDULE_PROPERTY + feed}:
         context.lake.write_property(name, schedule.model_dump_json())
 
 
 def with_stored_schedule(context: Context, feed: str = "") -> Context:
     """Return a context with the settings of a feed's last job, except those that it changes."""
-    of_last_job = context.lake.read_property(_PROPERTY)
+    of_last_job = context.lake.read_property(SCHEDULE_PROPERTY)
     if of_last_job is None:
         return context
     settings = context.settings
     stored = _Schedule.model_validate_json(
-        context.lake.read_property(_PROPERTY + feed) or of_last_job
+        context.lake.read_property(SCHEDULE_PROPERTY + feed) or of_last_job
     )
     update = {
         name: getattr(stored, name)

@@ -89,7 +89,7 @@ def _with_scrapes(
             yield period
             continue
         yield from period.within(~any_scraped)
-        for channel in channels():
+        for channel in [period.channel] if period.channel else channels():
             unlisted = any_scraped & ~scraped.get(channel, NEVER)
             yield from replace(period, channel=channel).within(unlisted)
 

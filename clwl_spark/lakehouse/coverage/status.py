@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import cache, partial
 from itertools import chain
 from operator import attrgetter, itemgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 import pyarrow.compute as pc
 
@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.coverage.captures import (
     newest_put,
     valid_captures,
 )
+from clwl_spark.lakehouse.coverage.cut_polls import ChannelsDown, Poll, cut_poll_holes
 from clwl_spark.lakehouse.coverage.definitions import table_exports
 from clwl_spark.lakehouse.coverage.pauses import (
     RECENT,
@@ -184,26 +185,12 @@ def _polled_qmgrs(lake: Lake, snapshot_ids: Sequence[str]) -> defaultdict[str, s
     return polled
 
 
-class _Poll(NamedTuple):
-    """A sender's part of a status table with a time column.
-
-    Attributes:
-        digest: a hash of its rows; None if it has none.
-        is_whole: after it, a lack of rows means that there is no trouble.
-    """
-
-    time: datetime
-    snapshot_id: str
-    digest: str | None
-    is_whole: bool
-
-
-def _polls_by_sender(rows: Iterable[Row]) -> dict[str, list[_Poll]]:
+def _polls_by_sender(rows: Iterable[Row], *, are_whole: bool) -> dict[str, list[Poll]]:
     """Return the polls in one table's rows of `table_captures`, which are in order.
 
     Equal polls are recorded about once an hour, so a shorter pause does not show.
     """
-    polls: dict[str, list[_Poll]] = defaultdict(list)
+    polls: dict[str, list[Poll]] = defaultdict(list)
     for row in rows:
         if row["is_carried"] and polls:
             continue
@@ -212,7 +199,8 @@ def _polls_by_sender(rows: Iterable[Row]) -> dict[str, list[_Poll]]:
         is_whole = row["absence"] != Absence.UNKNOWN or not digests
         for qmgr in {*digests, *polls} if is_whole else digests:
             if not polls[qmgr] or polls[qmgr][-1].time < time:
-                polls[qmgr].append(_Poll(time, row[c.SNAPSHOT_ID], digests.get(qmgr), is_whole))
+                poll = Poll(time, row[c.SNAPSHOT_ID], digests.get(qmgr), is_whole or are_whole)
+                polls[qmgr].append(poll)
     return polls
 
 
@@ -227,7 +215,7 @@ def _periods_of_history(
     rank = {capture.snapshot_id: position for position, capture in enumerate(captures)}
     rows = [row for row in rows if row[c.SNAPSHOT_ID] in rank]
     rows.sort(key=lambda row: (rank[row[c.SNAPSHOT_ID]], row["captured_at"]))
-    polls_by_sender = _polls_by_sender(rows)
+    polls_by_sender = _polls_by_sender(rows, are_whole=settings.status_lists_only_trouble)
     if not polls_by_sender:
         return
     end = captures[rank[rows[-1][c.SNAPSHOT_ID]]].until
@@ -235,12 +223,12 @@ def _periods_of_history(
     rounds = rounds_of(times.values())
     exports = rounds_of(map(as_times, map(sorted, table_exports(context.lake, captures).values())))
     last_put = newest_put(context.lake)
-    outages = cache(partial(_channels_down, context.lake, table))
+    down = _channels_down(context.lake, table)
 
-    def holes_of(qmgr: str, polls: Sequence[_Poll]) -> Iterator[SourcePeriod]:
+    def holes_of(qmgr: str, polls: Sequence[Poll]) -> Iterator[SourcePeriod]:
         def has_other_outages(position: int) -> bool:
-            old, new = polls[position - 1], polls[position]
-            return outages()[old.snapshot_id, qmgr] != outages()[new.snapshot_id, qmgr]
+            before = down[polls[position - 1].snapshot_id, qmgr]
+            return before != down[polls[position].snapshot_id, qmgr]
 
         # It takes three polls to show that the status comes with each export of definitions.
         third_poll = times[qmgr][2:].min(initial=END)
@@ -253,18 +241,19 @@ def _periods_of_history(
             learned_after=RECENT,
         )
         for late in overdue_pauses(deliveries, settings, last_put):
-            if not (settings.status_lists_only_trouble or polls[late.position].is_whole):
+            if not polls[late.position].is_whole:
                 yield _hole(qmgr, late.last, late.since, late.until, _REMEDY_OF_HISTORIES, table)
 
     for qmgr, polls in polls_by_sender.items():
         history = SourcePeriod(SourceKind.STATUS, qmgr, polls[0].time, end)
         holes = list(holes_of(qmgr, polls))
         yield from history.within(~times_of(holes))
+        holes += cut_poll_holes(context.lake, table, qmgr, polls, down, settings.max_dump_lag)
         for hole in holes:
             yield from hole.within(history.times)
 
 
-def _channels_down(lake: Lake, table: str) -> defaultdict[tuple[str, str], set[str]]:
+def _channels_down(lake: Lake, table: str) -> ChannelsDown:
     """Return the channels that a status table shows down, by snapshot and queue manager."""
     names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL]
     rows = lake.in_memory(table, c.STATUS, DOWN, names=names)

@@ -75,8 +75,8 @@ class LastValues:
             parts = dict(capture.parts)
             for qmgr in among(capture.parts, previous):
                 part = parts[qmgr]
-                step = (time, qmgr, previous[qmgr].parts[qmgr].digest, part.digest)
-                is_settled = step in decided or step[2] == part.digest
+                before = previous[qmgr].parts[qmgr].digest
+                is_settled = before == part.digest or (time, qmgr, before, part.digest) in decided
                 if not is_settled or self._ignored.intersection(kept_columns(part)):
                     parts[qmgr] = self._completed(previous[qmgr], capture, qmgr)
             completed[time] = replace(capture, parts=parts)
@@ -88,7 +88,8 @@ class LastValues:
         part = capture.parts[qmgr]
         rows = self._read(capture, qmgr)
         stated = self._stated.get(capture.time, {}).get(qmgr)
-        if kept := kept_columns(part):
+        kept = kept_columns(part)
+        if kept:
             rows = without_values(table, rows, kept)
             part = Part(content_digest(rows), rows)
         if stated is None:
@@ -97,7 +98,8 @@ class LastValues:
         lost = lost_columns(table, before, rows, [*stated, *self._ignored])
         # A new object has no last value, which must not end the gap.
         lasting = other_than(kept_columns(previous.parts[qmgr]), *stated, *self._ignored)
-        if lost := sorted({*lost, *lasting}):
+        lost = sorted({*lost, *lasting})
+        if lost:
             rows = with_last_values(table, before, rows, lost)
             part = Part(f"{content_digest(rows)}{_KEEPS}{' '.join(lost)}", rows)
         return part

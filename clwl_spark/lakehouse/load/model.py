@@ -163,6 +163,7 @@ class LoadFile:
         keys: qmgr, put_seq and line of each put, if the table gives put_seq.
         last_line: for a table of puts, the last line that gave a put.
         series_puts: how many of its puts come from series.
+        series_factor: how many times nearly all of those series occur.
         needless: the number of valid records that produce no row, by kind.
         parts: the parts of a file of MQ's records that still have to be read.
         message_of: for each observed route, its row in `messages`; -1 = none.
@@ -196,6 +197,7 @@ class LoadFile:
     kept_types: Mapping[str, str] = field(default_factory=dict)
     last_line: int = 0
     series_puts: int = 0
+    series_factor: int = 1
     needless: Counter[str] = field(default_factory=Counter)
     parts: list[FilePart] = field(default_factory=list)
     message_of: NDArray[np.int64] = field(default_factory=lambda: np.zeros(0, dtype=np.int64))

@@ -144,7 +144,12 @@ class QmgrCapture:
         """Say how to close its gap."""
         qmgr = self.qmgr
         if self.lost_columns:
-            options = " ".join(f"--ignore-columns {name}" for name in self.lost_columns.split())
+            # Users know a column by its MQSC keyword, which this option accepts too.
+            names = (
+                f"{table}.{KEYWORDS[table].get(column, column).lower()}"
+                for table, column in self.columns_without_values
+            )
+            options = " ".join(f"--ignore-columns {name}" for name in names)
             return (
                 "Restore the values in that export, and run the job again. If MQ's defaults apply "
                 f"now, run the job once with `{options}`"

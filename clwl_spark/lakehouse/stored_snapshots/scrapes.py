@@ -48,14 +48,12 @@ class Listings(NamedTuple):
 
 
 def _stored_scrapes(lake: Lake, *names: str) -> pa.Table:
-    rows = lake.in_memory(STATUS_EVENTS.name, ORIGIN, [Origin.SCRAPE.value], names=names)
-    # Release 2.0 also stored a row without a channel for each scrape.
-    return rows.filter(pc.field(c.CHANNEL) != "")
+    return lake.in_memory(STATUS_EVENTS.name, ORIGIN, [Origin.SCRAPE.value], names=names)
 
 
 def scrape_times(lake: Lake) -> dict[str, ScrapeTimes]:
     """Return the times of each queue manager's stored scrapes that list a sending channel."""
-    rows = _stored_scrapes(lake, c.QMGR, c.CHANNEL, AT)
+    rows = _stored_scrapes(lake, c.QMGR, AT)
     by_qmgr = rows.group_by(c.QMGR).aggregate([(AT, "list")])
     return {
         qmgr.as_py(): ScrapeTimes(np.unique(times.values.cast(pa.int64())))
@@ -94,7 +92,7 @@ def scraped_statuses(events: pa.Table) -> pa.Table:
     that lacks a channel shows nothing about it, because the exporter may not monitor it.
     """
     is_settled = pc.field(c.STATUS).isin([*_DOWN, *_WORKING])
-    return events.filter(IS_SCRAPE & (pc.field(c.CHANNEL) != "") & is_settled)
+    return events.filter(IS_SCRAPE & is_settled)
 
 
 def _micros(rows: pa.Table) -> NDArray[np.int64]:

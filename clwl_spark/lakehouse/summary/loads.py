@@ -10,7 +10,7 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import Final
 
-from clwl_spark.lakehouse.coverage.feeds import period_text
+from clwl_spark.lakehouse.coverage.feeds import period_in_words
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
@@ -116,7 +116,7 @@ def _describe_rejection(problem: Row, zone: tzinfo) -> tuple[str, str]:
         case LoadProblem.REPLACING:
             detail = f"{_source(problem)} was interrupted while it replaced its earlier version"
             if problem[FILE].startswith(FEED_LABEL):
-                detail += f" of {period_text(problem[SINCE], problem[UNTIL], zone)}"
+                detail += f" of {period_in_words(problem[SINCE], problem[UNTIL], zone)}"
             remedy = (
                 "Load it again. If it is gone, load the puts of its period, and run "
                 f"`clwl unload {problem[PROBLEM_ID]}`"

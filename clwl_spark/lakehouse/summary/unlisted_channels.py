@@ -4,10 +4,16 @@ A channel that has just sent a message is running, so an exporter that monitors 
 the routed messages show which channels those are, so these holes are not part of the coverage.
 """
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Collection, Iterator
 from typing import Final
 
+import pyarrow.compute as pc
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.backlogs.corrections.trust import undecided_hops
 from clwl_spark.lakehouse.choices.uses import Use, read_candidates, read_put_kinds, read_uses
+from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod, times_of
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
 from clwl_spark.lakehouse.stored_snapshots.scrapes import first_listings, scrape_times
@@ -15,9 +21,10 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.routing.links.legs import NO_STATUS
 from clwl_spark.routing.paths.put_plans import surviving
 from clwl_spark.snapshots.table_source import column_tuples
-from clwl_spark.tables import HOP_ENDINGS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGE_CHANNELS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import CAUSE, ENDING_COLUMNS
+from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.hops import AT_QMGR, CAUSE, ENDING_COLUMNS
 from clwl_spark.tables.timestamps import FIRST, MINUTE, from_epoch_micros
 
 _KEEPS_RUNNING: Final = 100 * MINUTE
@@ -38,10 +45,8 @@ def unlisted_holes(inquiry: Inquiry) -> Iterator[SourcePeriod]:
     if not scrapes:
         return
     first_listed = first_listings(lake)
-    names = [ENDING_COLUMNS["qmgr"], ENDING_COLUMNS["channel"]]
-    assumed = lake.in_memory(HOP_ENDINGS.name, CAUSE, [NO_STATUS], names=names)
     since = micros_or(inquiry.span.since, FIRST)
-    for qmgr, channel in set(column_tuples(assumed, *names)):
+    for qmgr, channel in _channels_without_status(inquiry, scrapes.keys()):
         if not (channel and qmgr in scrapes):
             continue
         times = scrapes[qmgr].micros
@@ -63,6 +68,32 @@ def unlisted_holes(inquiry: Inquiry) -> Iterator[SourcePeriod]:
         yield from SourcePeriod(SourceKind.STATUS, qmgr, start, None, hole, channel).within(
             missed & ~known
         )
+
+
+def _channels_without_status(inquiry: Inquiry, scraped: Collection[str]) -> set[tuple[str, str]]:
+    """Return each (sender, channel) that messages may have crossed without a captured status."""
+    lake = inquiry.whole_lake
+    names = [ENDING_COLUMNS["qmgr"], ENDING_COLUMNS["channel"]]
+    assumed = lake.in_memory(HOP_ENDINGS.name, CAUSE, [NO_STATUS], names=names)
+    channels = set(column_tuples(assumed, *names))
+
+    # When a sender's polls stop, its snapshots keep the last one, so no ending has that note.
+    polled: dict[str, TimeRanges] = defaultdict(TimeRanges)
+    for period in inquiry.coverage:
+        is_of_polls = period.kind == SourceKind.STATUS and not (period.channel or period.hole)
+        if is_of_polls and period.source in scraped:
+            polled[period.source] |= period.times
+    asked = TimeRanges.during(inquiry.span)
+    stopped = [qmgr for qmgr, times in polled.items() if (asked & ~times).end > times.start]
+    if stopped and lake.exists(HOPS.name):
+        hops = undecided_hops(read_counts(inquiry.lake, grain=BUCKET))
+        crossed = hops.where(F.col(AT_QMGR).isin(stopped)).select(AT_QMGR, c.CHANNEL).distinct()
+        channels.update((qmgr, channel) for qmgr, channel in crossed.collect())
+        # A hop names only the transmission queue of a channel outside clusters.
+        defined = lake.in_memory(MESSAGE_CHANNELS.name, c.QMGR, stopped)
+        senders = defined.filter(pc.field(c.XMITQ) != "")
+        channels.update(column_tuples(senders, c.QMGR, c.CHANNEL))
+    return channels
 
 
 def plans_that_may_avoid_them(inquiry: Inquiry) -> set[int]:

@@ -14,7 +14,6 @@ from support.estates import nightly
 import clwl_spark as cw
 from clwl_spark.cli.commands.daily import DailyOptions
 from clwl_spark.lakehouse.coverage.reading import read_coverage
-from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.job.topology import ingest_topology
 from clwl_spark.lakehouse.migrations.format_11.table_parts import add_parts
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -346,13 +345,6 @@ def test_a_pause_between_two_exports_is_a_hole_if_it_has_puts(lake):
     assert (job.verdict, set(holes(lake))) == ("unknown", {("definitions", "", 126, 219)})
 
 
-def test_release_2_did_not_state_its_default_pause(lake):
-    stored = '{"max_dump_age":"P3D","max_dump_lag":"PT20H","status_lists_only_trouble":false,'
-    lake.tables.write_property("schedule@", stored + '"volume_quiet_days":[]}')
-    settings = lake._run(lambda context, _: with_stored_schedule(context).settings, DailyOptions())
-    assert (settings.max_dump_age, settings.max_status_age) == (None, None)
-
-
 def test_a_table_can_list_only_the_channels_in_trouble(spark, tmp_path):
     settings = {"status_lists_only_trouble": True}
     with cw.lake(tmp_path, spark=spark, create=True, settings=settings) as lake:
@@ -656,6 +648,30 @@ def test_a_log_of_status_changes_keeps_each_channels_last_row_until_it_repeats_o
     ingest(lake, log((90, "APP", "H2", "STOPPED")))
     assert ("APP", "H1") not in last_statuses(lake)
     assert [source for _, source, *_ in holes(lake)] == ["WEB"]
+
+
+def test_a_poll_that_lacks_a_channel_which_was_down_does_not_end_its_outage_unasked(lake):
+    def poll(hour, status=None):
+        return [(hour, "APP", "H2", "RUNNING"), *[(hour, "APP", "H1", status)] * bool(status)]
+
+    rows = [*poll(6, "RUNNING"), *poll(7, "RETRYING"), *poll(8, "RETRYING"), *poll(9)]
+    traffic = puts(8.5).assign(object_qmgr="H1")
+    job = lake.daily(exports({0: estate()}) | log(*rows), traffic, as_of="at")
+    assert ("STATUS_GAP", "TO.H1", 10) in [(x["kind"], x["subject"], x["size"]) for x in job.doubts]
+    ingest(lake, log(*poll(10)))
+    assert holes(lake) == []
+    ingest(lake, log(*poll(10, "RETRYING")))
+    assert holes(lake) == [("status", "APP", 9, 10)]
+
+
+def test_a_channel_that_neither_the_stopped_polls_nor_the_scrapes_show_is_a_doubt(lake, tmp_path):
+    scrapes = write_scrapes(tmp_path, {("APP", "H1"): [3] * 24})
+    puts(15).to_csv(tmp_path / "puts.csv", index=False)
+    tables = exports({0: estate()}) | log(*((hour, "APP", "H1", "RUNNING") for hour in range(10)))
+    job = lake.daily(tables, [tmp_path / "puts.csv", scrapes], as_of="at")
+    assert [(x["kind"], x["subject"], x["size"]) for x in job.doubts] == [
+        ("STATUS_GAP", "TO.H2", 5)
+    ]
 
 
 def test_one_setting_settles_a_log_that_looks_like_polls(spark, lake, tmp_path):

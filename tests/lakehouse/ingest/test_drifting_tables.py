@@ -158,10 +158,11 @@ def test_a_lost_column_is_a_doubt_until_one_job_ignores_it(lake):
     lake.ingest(export(1), as_of="at")
     job = lake.daily(export(2), put(2), as_of="at")
     assert job.verdict == "unknown"
-    assert "--ignore-columns queues.put_enabled" in str(job.to_json())
+    assert "--ignore-columns queues.put`" in str(job.to_json())
+    assert "ignore_columns='queues.put'" in str(job)
     assert newest_state(lake) == (True, "queues.put_enabled")
 
-    assert lake.daily(export(2), as_of="at", ignore_columns="queues.put_enabled").verdict == "ok"
+    assert lake.daily(export(2), as_of="at", ignore_columns="queues.put").verdict == "ok"
     lake.ingest(export(3), as_of="at")
     assert newest_state(lake) == (None, None)
 

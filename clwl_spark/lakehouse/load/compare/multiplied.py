@@ -9,12 +9,13 @@ Only a sample of whole seconds is read, so nothing is shuffled, and equal rows s
 Source: CONTRACT, "Multiplied rows".
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import numpy as np
 import pandas as pd
 import pyarrow as pa
+import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
@@ -22,11 +23,13 @@ from clwl_spark.lakehouse.load.compare.overlap import MESSAGE, lacks_message_id
 from clwl_spark.lakehouse.load.model import FileOptions, LoadFile, LoadWarning, Overlap
 from clwl_spark.lakehouse.load.remote_puts import puts_of
 from clwl_spark.lakehouse.load.spool import as_codes, table_slices
+from clwl_spark.lakehouse.load.tabular.series import Series
 from clwl_spark.routing.intake.numbering import MOST_TIMES, PROPERTIES
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
+from clwl_spark.tables.routing import KEPT_VALUES
 from clwl_spark.tables.timestamps import HOUR, MINUTE, SECOND, to_epoch_micros
 
 _VALUES: Final = (*MESSAGE, c.OBJECT_QMGR, c.PUT_SEQ, *PROPERTIES)
@@ -69,6 +72,20 @@ def factor_of_tables(tables: Sequence[pa.Table]) -> int:
     return _factor(pa.concat_tables(parts), stride)
 
 
+def factor_of_series(parts: Iterable[tuple[pa.Table, Sequence[Series]]]) -> int:
+    """Do the same for rows that are series, given their first puts.
+
+    The puts that they expand to cannot show it, because each gets a message ID of its own.
+    """
+    tables = []
+    for first_puts, series in parts:
+        shapes = pa.array((str(each._replace(number=0)) for each in series), pa.string())
+        values = pc.binary_join_element_wise(first_puts[KEPT_VALUES].fill_null(""), shapes, " ")
+        position = first_puts.schema.get_field_index(KEPT_VALUES)
+        tables.append(first_puts.set_column(position, KEPT_VALUES, values))
+    return factor_of_tables(tables)
+
+
 def is_unstated(factor: int, equal_puts: int) -> bool:
     """Return whether the setting `equal_puts` does not explain a factor."""
     return equal_puts % factor != 0
@@ -92,6 +109,7 @@ def note_multiplied(files: Sequence[LoadFile], options: FileOptions) -> None:
             factor = factor_of_frame(*file.frames[MESSAGES.name])
         else:
             factor = factor_of_tables([file.rows[MESSAGES.name]])
+        factor = max(factor, file.series_factor)
         if file.times and is_unstated(factor, options.equal_puts):
             first, last = map(to_epoch_micros, file.times)
             rows = file.counts[MESSAGES.name]

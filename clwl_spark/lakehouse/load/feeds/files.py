@@ -152,6 +152,7 @@ def _as_delivery(lake: Lake, inputs: Inputs, period: FeedPeriod, options: FileOp
         rejects=[reject for file in usable for reject in file.rejects],
         doubts=[doubt for file in usable for doubt in file.doubts],
         files=_number_files(inputs),
+        inputs=usable,
     )
 
 

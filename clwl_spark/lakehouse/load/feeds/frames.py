@@ -38,6 +38,7 @@ def load_feed_frame(
         doubts=file.doubts,
         closes=[] if batch.closes is None else [batch.closes],
         kept=kept,
+        inputs=[file],
         may_have_fewer=options.replace,
         unmapped=options.unmapped,
         equal_puts=options.equal_puts,

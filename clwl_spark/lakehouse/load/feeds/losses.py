@@ -33,7 +33,7 @@ def describe_loss(stored: StoredPeriod, puts: DataFrame, difference: Difference)
     """Say which puts of the lake a delivery lacks; blank if it only adds and corrects puts."""
     if difference.removed > difference.added:
         missing = difference.removed - difference.added
-        return f"{missing:,} put(s) fewer than the lake has for {stored.period.text}"
+        return f"{missing:,} put(s) fewer than the lake has for {stored.period.in_words}"
     loss = _loss_in_a_part(stored, puts, difference) if difference.removed else ""
     return loss or _loss_since_kill(stored, puts)
 

@@ -49,9 +49,9 @@ def compare_columns(
             is_expected = column in expected.get(qmgr, ()) and column not in delivery.unmapped
             if is_expected and not values:
                 lost[column].append(survey)
-            if (
-                is_expected and values in (0, survey.rows)
-            ) or values == survey.rows >= _FEWEST_PUTS:
+            is_full = values == survey.rows
+            stays_expected = is_expected and (is_full or not values)
+            if stays_expected or (is_full and values >= _FEWEST_PUTS):
                 columns.append(column)
         senders[qmgr] = Sender.of(dict(survey.half_hours), columns)
     return DeliveredSenders(senders, lost)

@@ -25,6 +25,7 @@ class Delivery:
         doubts: its puts whose local time occurs twice.
         empty_folders: folders without files, which may be misspelled.
         files: the files that it was read from, by the bits of `line` above FILE_SHIFT.
+        inputs: all of its files, tables or DataFrames.
         may_have_fewer: the user states that it is right even if it lacks puts that the lake has.
         unmapped: the columns that the user states to be empty.
         equal_puts: the setting of that name.
@@ -39,6 +40,7 @@ class Delivery:
     doubts: Sequence[Overlap] = ()
     empty_folders: Sequence[str] = ()
     files: Mapping[int, LoadFile] = field(default_factory=dict)
+    inputs: Sequence[LoadFile] = ()
     may_have_fewer: bool = False
     unmapped: Sequence[str] = ()
     equal_puts: int = 1

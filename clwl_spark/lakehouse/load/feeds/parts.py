@@ -98,9 +98,9 @@ def require_whole_parts(
     ]
     if faults:
         raise NothingLoadedError(
-            f"{period.label} is incomplete for {period.text} ({first_names(faults)}), so nothing "
-            "was loaded. Load it when the export has finished, or export it again. If the export "
-            "is whole, remove the leftover file or end the last line"
+            f"{period.label} is incomplete for {period.in_words} ({first_names(faults)}), so "
+            "nothing was loaded. Load it when the export has finished, or export it again. If "
+            "the export is whole, remove the leftover file or end the last line"
         )
 
 

@@ -179,7 +179,8 @@ def overlap_problems(
 def multiplied_rows(delivery: Delivery, rows: int) -> Iterator[Row]:
     """Yield a problem if nearly all of a delivery's `rows` occur several times."""
     period = delivery.period
-    factor = factor_of_frame(delivery.puts, rows)
+    of_series = (file.series_factor for file in delivery.inputs)
+    factor = max([factor_of_frame(delivery.puts, rows), *of_series])
     if is_unstated(factor, delivery.equal_puts):
         details = {loading.ROWS: rows, c.REASON: str(factor), loading.REPEATS: period.load_id}
         yield _problem(period, LoadProblem.MULTIPLIED, details)

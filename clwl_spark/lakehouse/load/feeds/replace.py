@@ -66,7 +66,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import CLOSED_HANDLES, LOADS, MESSAGES, REPEATED_PUTS, TABLES, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LoadProblem
-from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros
+from clwl_spark.tables.timestamps import format_micros, format_timestamp, from_epoch_micros
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,15 +241,12 @@ def _check_rows(delivery: Delivery, survey: _Survey) -> None:
     """Raise if a delivery has puts outside its period, or puts of a receiving channel."""
     period = delivery.period
     if survey.outside:
-        actual_times = "no put has a time"
-        if survey.times:
-            first, last = map(format_timestamp, survey.times)
-            actual_times = f"their times run from {first} to {last}"
         raise NothingLoadedError(
             f"{period.label} has {survey.outside:,} of {survey.rows:,} puts outside its period, "
             f"from {format_timestamp(period.start)} until {format_timestamp(period.end)} "
-            f"({actual_times}), so nothing was loaded. Select only the period's rows, or correct "
-            f"--period. Its dates are in the lake's time zone, {period.zone}"
+            f"({_describe_times(delivery, survey)}), so nothing was loaded. Select only the "
+            f"period's rows, or correct --period. Its dates are in the lake's time zone, "
+            f"{period.zone}"
         )
     if survey.of_channels:
         raise NothingLoadedError(
@@ -258,10 +255,25 @@ def _check_rows(delivery: Delivery, survey: _Survey) -> None:
         )
 
 
+def _describe_times(delivery: Delivery, survey: _Survey) -> str:
+    """Name the user's column of times, and the first row in which that is outside the period."""
+    fields = {file.fields[c.PUT_TIME] for file in delivery.inputs if c.PUT_TIME in file.fields}
+    column = "column " + " or ".join(map(repr, sorted(fields) or [c.PUT_TIME]))
+    if not survey.times:
+        return f"no put has a time in {column}"
+    first, last = map(format_timestamp, survey.times)
+    text = f"the times in {column} run from {first} to {last}"
+    outside = delivery.puts.where(~delivery.period.times.condition)
+    examples = outside.select(F.unix_micros(c.PUT_TIME).alias("time"), c.QMGR, c.OBJECT_NAME)
+    for time, qmgr, name in examples.orderBy("time", c.QMGR, c.OBJECT_NAME).take(1):
+        text += f", and the first such row is the put of {qmgr} to {name} at {format_micros(time)}"
+    return text
+
+
 def _check_removals(delivery: Delivery, change: FeedChange) -> None:
     """Raise if stored puts may be missing only because the input is damaged."""
     period = delivery.period
-    lacks = f"{period.label} lacks {change.removed:,} of the lake's puts for {period.text}"
+    lacks = f"{period.label} lacks {change.removed:,} of the lake's puts for {period.in_words}"
     if change.removed and delivery.rejects:
         first = delivery.rejects[0]
         raise NothingLoadedError(
@@ -277,8 +289,8 @@ def _check_removals(delivery: Delivery, change: FeedChange) -> None:
     if change.removed and not (change.puts or delivery.may_have_fewer):
         raise NothingLoadedError(
             f"{period.label} is empty, but the lake has {change.removed:,} put(s) of it for "
-            f"{period.text}, so nothing was changed. Check the export, or remove those puts with "
-            f"`clwl unload {period.target}`"
+            f"{period.in_words}, so nothing was changed. Check the export, or remove those puts "
+            f"with `clwl unload {period.target}`"
         )
 
 
@@ -396,7 +408,9 @@ def remove_puts(stored: StoredPeriod, difference: Difference, delivered: DataFra
     lake.check_writable(tables, deletes=True)
     store_problems(lake, stored.period, [interruption(stored.period)], [LoadProblem.REPLACING])
     since = from_epoch_micros(difference.times.start)
-    with changing_messages(lake, since, f"{stored.period.label} changed for {stored.period.text}"):
+    with changing_messages(
+        lake, since, f"{stored.period.label} changed for {stored.period.in_words}"
+    ):
         # A put that the delivery lacks stays if another source has supplied it too.
         if _has_repeats_of_others(stored, difference.times):
             gone = leaving[MESSAGES.name].join(delivered, list(IDENTITY), "left_anti")

@@ -13,6 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.load.compare.multiplied import factor_of_series
 from clwl_spark.lakehouse.load.kept.by_arrow import KeptFields
 from clwl_spark.lakehouse.load.model import FileOptions, LoadFile, LoadWarning
 from clwl_spark.lakehouse.load.read.closed_handles import (
@@ -461,6 +462,7 @@ class _PutTable:
         # The limit is checked for the whole table before any series is expanded.
         for (_, lines), series in parts:
             self._count_series_puts(series, lines)
+        self._file.series_factor = factor_of_series((puts, series) for (puts, _), series in parts)
         for (first_puts, lines), series in parts:
             for puts, row_indices in expand_series(first_puts, series, self._fields):
                 yield puts, lines[row_indices]

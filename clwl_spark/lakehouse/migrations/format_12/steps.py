@@ -4,7 +4,7 @@ from typing import Final
 
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
 from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
-from clwl_spark.lakehouse.migrations.format_12 import published
+from clwl_spark.lakehouse.migrations.format_12 import published, sources
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 
@@ -18,6 +18,9 @@ STEPS: Final = (
     published.create_tables,
     add_columns,
     stop_earlier_expiry,
+    sources.unstate_default_pauses,
+    sources.remove_scrapes_without_channel,
+    sources.count_senders,
     published.publish_old_days,
     published.replace_views,
 )

@@ -55,6 +55,7 @@ FACTORS = {
     "an ID that is never reset": (times(2, ORDERS.assign(message_id="A")), 2),
     "a key on every second": (times(3, puts(range(100), kept_values=KEYS)), 3),
     "a random sender three times": (times(3, at_random(7_200, 3_600, "s")), 3),
+    "some twice and others four times": (times(2, pd.concat([ORDERS, ORDERS[:9]])), 2),
     "a large day twice": (times(2, at_random(100_000, 86_400, "ms")), 2),
 }
 
@@ -122,6 +123,27 @@ def test_a_stated_number_of_equal_puts_settles_only_that_factor(spark, tmp_path)
             lake.load_frame(times(2, ORDERS), **FEED)
         lake.load_frame(times(2, ORDERS), replace=True, **FEED)
         assert problems(lake) == []
+
+
+@pytest.mark.full
+@pytest.mark.slow
+@pytest.mark.parametrize(("kind", "options"), [("file", {}), ("frame", FEED)], ids=str)
+def test_multiplied_series_are_in_doubt_and_different_ones_are_not(spark, tmp_path, kind, options):
+    series = ORDERS.assign(count=4, interval="7s")
+    options = options | {"fields": {"count": "count", "interval": "interval"}}
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        supply(lake, kind, pd.concat([series, series.assign(count=3)]), tmp_path, **options)
+        assert problems(lake) == []
+        supply(lake, kind, times(3, series), tmp_path, **options)
+        assert ("MULTIPLIED", "3") in problems(lake)
+
+
+@pytest.mark.full
+def test_puts_of_another_day_are_rejected_with_their_column_and_row(spark, tmp_path):
+    rows = puts([5, -60]).rename(columns={"put_time": "sent_at"})
+    lake = cw.lake(tmp_path, spark=spark, create=True)
+    with lake, pytest.raises(cw.InputError, match=r"'sent_at'.*WEB to PAY.IN at 2026-07-13T23:59"):
+        lake.load_frame(rows, fields={"put_time": "sent_at"}, **FEED)
 
 
 @pytest.mark.full
