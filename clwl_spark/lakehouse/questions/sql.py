@@ -37,19 +37,21 @@ from clwl_spark.lakehouse.views.definitions import (
     with_sources,
 )
 from clwl_spark.lakehouse.views.kept_columns import DUCKDB, KeptTypes, views_with
+from clwl_spark.rows import only_keys
 from clwl_spark.spark.filesystem.locations import is_store, is_uri
 from clwl_spark.tables import (
     HOPS,
     IN_LEDGER,
     LEDGER,
-    PATH_COUNTS,
     SNAPSHOT_CHANGES,
     SNAPSHOT_CONTENT,
     TABLES,
     Table,
 )
 from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.findings import FINDINGS, VERDICTS
 from clwl_spark.tables.ledger import CELLS
+from clwl_spark.tables.published import ANSWERS, FINAL_COUNTS, HOST_LOAD, HOST_SHARES, TRAFFIC
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _FOLDER: Final = Path(__file__).parent
@@ -185,6 +187,13 @@ def _timestamp_literal(at: datetime) -> str:
 
 
 _COMMENT_WIDTH: Final = 97
+_TIME_COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
+    **dict.fromkeys(TIMED_TABLES, ("put_time",)),
+    **{table.name: ("put_time",) for table in (HELD_COUNTS, FINAL_COUNTS, TRAFFIC)},
+    HOST_LOAD.name: ("hour",),
+    HOST_SHARES.name: ("starts_at", "ends_at"),
+}
+"""The tables to which a period applies, each with its time, or its start and end."""
 _TYPES: Final[Mapping[str, str]] = {
     "string": "VARCHAR",
     "bigint": "BIGINT",
@@ -219,7 +228,7 @@ def question_script(
             "hop_coverage."
         )
     body = [*map(_create_view_sql, required_views(question.sql)), f"{question.sql};\n"]
-    return _script(head, body, lake, ledger, span, zone)
+    return "\n".join([*head, _script(body, lake, ledger, span, zone)])
 
 
 def views_script(
@@ -235,47 +244,69 @@ def views_script(
     """
     head = _comment_lines("The views used by the `clwl ask` questions.")
     views = views_with(kept or {}, DUCKDB).values()
-    return _script(head, [*map(_create_view_sql, views)], lake, ledger, span, zone)
+    body = [*map(_create_view_sql, views)]
+    script = _script(body, lake, ledger, span, zone, opened=(*ANSWERS, FINDINGS, VERDICTS))
+    return "\n".join([*head, script])
 
 
 def _script(
-    head: list[str], body: list[str], lake: str, ledger: Ledger | None, span: TimeSpan, zone: tzinfo
+    body: list[str],
+    lake: str,
+    ledger: Ledger | None,
+    span: TimeSpan,
+    zone: tzinfo,
+    *,
+    opened: Iterable[Table] = (),
 ) -> str:
-    """Assemble a DuckDB script from the comment lines in `head` and the statements in `body`."""
-    tables = required_tables(*body)
-    # The tables of traffic are TIMED_TABLES and the two tables of counts.
-    limited = {
-        table: f"{table}_in_period"
+    """Assemble a DuckDB script from the statements in `body`.
+
+    The reader can query the `opened` tables too, whether or not a statement reads them.
+    """
+    tables = sorted({*required_tables(*body), *(table.name for table in opened)})
+    conditions = {
+        table: _time_condition(span, *_TIME_COLUMNS[table])
         for table in tables
-        if span and table in {*TIMED_TABLES, PATH_COUNTS.name, HELD_COUNTS.name}
+        if span and table in _TIME_COLUMNS
     }
-    condition = _time_condition(span, "put_time")
+    # These keep their names for the period's rows, like the views, if the script opens them itself.
+    answers = only_keys(conditions, {table.name for table in ANSWERS} if lake else ())
+    limited = {table: f"{table}_in_period" for table in conditions if table not in answers}
     periods = [
-        f"CREATE OR REPLACE TEMP VIEW {view} AS SELECT * FROM {table} WHERE {condition};"  # noqa: S608
+        f"CREATE OR REPLACE TEMP VIEW {view} AS SELECT * FROM {table} WHERE {conditions[table]};"  # noqa: S608
         for table, view in limited.items()
     ]
     # Replace the names of those tables with the names of their views.
     body = [duckdb_sql(with_sources(statement, limited), zone) for statement in body]
-    return "\n".join([*head, *_table_statements(lake, ledger, tables), *periods, *body])
+    return "\n".join([*_table_statements(lake, ledger, tables, answers), *periods, *body])
 
 
 def empty_table_sql(table: Table) -> str:
     """Return a DuckDB query that has the table's columns and no rows."""
-    columns = (
-        f'  CAST(NULL AS {_TYPES[column.type]}) AS "{column.name}"' for column in table.columns
-    )
-    return "SELECT\n" + ",\n".join(columns) + "\nWHERE false"
+    lines = ["SELECT"]
+    for column in table.columns:
+        cell = f' NULL::{_TYPES[column.type]} AS "{column.name}",'
+        if len(lines[-1] + cell) > _COMMENT_WIDTH:
+            lines.append(" ")
+        lines[-1] += cell
+    return "\n".join(lines).removesuffix(",") + "\nWHERE false"
 
 
-def _table_statements(lake: str, ledger: Ledger | None, tables: list[str]) -> list[str]:
-    """Return the DuckDB statements that make the lake's tables readable by their bare names."""
+def _table_statements(
+    lake: str, ledger: Ledger | None, tables: list[str], conditions: Mapping[str, str]
+) -> list[str]:
+    """Return the DuckDB statements that make the lake's tables readable by their bare names.
+
+    `conditions` select the rows of some of them.
+    """
     zone = "SET TimeZone = 'UTC'; -- for the timestamps in this script"
     if not lake:
         return [f"-- It reads the tables {', '.join(tables)}.", zone, ""]
-    views = [
-        f"CREATE OR REPLACE TEMP VIEW {name} AS {_table_scan_sql(lake, ledger, name)};"
-        for name in tables
-    ]
+    views = []
+    for name in tables:
+        scan = _table_scan_sql(lake, ledger, name)
+        if name in conditions:
+            scan = f"FROM ({scan}) WHERE {conditions[name]}"
+        views.append(f"CREATE OR REPLACE TEMP VIEW {name} AS {scan};")
     return [*_timeline_warning(tables, lake), "INSTALL delta;", "LOAD delta;", zone, *views, ""]
 
 

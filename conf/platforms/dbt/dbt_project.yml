@@ -1,5 +1,4 @@
-# A dbt project (DuckDB) over a lake. Run `python write_models.py` once, and then `dbt build` after
-# each `clwl route`.
+# A dbt project (DuckDB) over a lake. Run `dbt build` after each `clwl daily`.
 name: clwl
 version: "1.0"
 profile: clwl

@@ -1,7 +1,7 @@
 """Scripts for DuckDB: they run as they are printed, but for the extension that is not here."""
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import duckdb
 import pyarrow as pa
@@ -17,6 +17,8 @@ from clwl_spark.lakehouse.questions.sql import (
 )
 from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.tables import MESSAGES, OUTCOMES
+from clwl_spark.tables.published import HOST_LOAD
+from clwl_spark.time_options import TimeSpan
 
 AT = datetime(2026, 1, 1, 6, 30, tzinfo=UTC)
 
@@ -86,6 +88,18 @@ def test_a_uri_is_left_to_duckdb():
     assert "delta_scan('s3://bucket/lake/rejected_messages')" in script
     script = question_script(find_question("unused-queues"), "s3://bucket/lake/")
     assert "-- If this lake has a timeline" in script
+
+
+def test_the_script_of_all_views_opens_the_published_tables_for_its_period(lake):
+    hours = [{"hour": AT + timedelta(hours=hour), "messages": 10 + hour} for hour in range(3)]
+    write_deltalake(
+        lake / "host_load", pa.Table.from_pylist(hours, HOST_LOAD.arrow(HOST_LOAD.names))
+    )
+    connection = duckdb.connect()
+    script = views_script(str(lake), TimeSpan(AT + timedelta(hours=1)))
+    connection.execute(_without_extension(script))
+    assert connection.execute("SELECT sum(messages) FROM host_load").fetchall() == [(23,)]
+    assert connection.execute("FROM traffic, host_shares, findings, verdicts").fetchall() == []
 
 
 def test_all_views_are_printed():

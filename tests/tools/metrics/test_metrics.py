@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -17,8 +18,12 @@ from support.random_cases.worlds import put_rows
 
 from clwl_spark.cli import main
 from clwl_spark.errors import UsageError
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.publish.publishing import publish
 from clwl_spark.lakehouse.questions.running import question_sources
 from clwl_spark.lakehouse.questions.sql import find_question
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.settings import read_settings
 from clwl_spark.tools.metrics.command import parse_address
 from clwl_spark.tools.metrics.metrics import read_lake_metrics
 
@@ -107,13 +112,18 @@ def panels_of_views(lake, since, until):
 
 
 @pytest.mark.slow
-def test_the_dashboard_over_the_views_shows_the_hours_of_its_time_range(lake):
+def test_the_dashboard_over_the_tables_shows_the_hours_of_its_time_range(lake, tmp_path):
+    lake = Lake(lake.spark, str(shutil.copytree(lake.root, tmp_path / "lake")))
+    publish(Context(lake, read_settings()))
     hour = timedelta(hours=1)
-    assert panels_of_views(lake, NOON + hour / 2, NOON + hour) == {
-        "Where messages go": [(NOON, "(unknown)", 21)],
-        "Did not arrive": [(NOON, "NOT_FOLLOWED", 3)],
-        "Busiest channels": [("GATE", "TO.QM1", 10), ("GATE", "TO.QM2", 10)],
-        "Largest deviations from CLWLWGHT": [("Q", "", x, 10, 0.5, 0.5) for x in ("QM1", "QM2")],
+    panels = panels_of_views(lake, NOON + hour / 2, NOON + hour)
+    assert [row[:3] for row in panels.pop("Verdicts")] == [(NOON.date(), "", "harm")]
+    shares = panels.pop("Largest deviations from CLWLWGHT")
+    assert [(row[2], *row[4:7]) for row in shares] == [(x, 10, 0.5, 0.5) for x in ("QM1", "QM2")]
+    assert panels == {
+        "Where messages go": [(NOON, "(unknown)", 20)],
+        "Did not arrive": [(NOON, "REFUSED", 3)],
+        "Busiest hosts": [("Q", x, 0, 0) for x in ("QM1", "QM2")],
     }
-    later = panels_of_views(lake, NOON + hour, NOON + 2 * hour)
-    assert [title for title, rows in later.items() if rows] == ["Largest deviations from CLWLWGHT"]
+    next_day = panels_of_views(lake, NOON + 24 * hour, NOON + 25 * hour)
+    assert not any(next_day.values())

@@ -20,37 +20,30 @@ sources:
       - name: gate_results
         config:
           delta_table_path: "{{ env_var('CLWL_LAKE') }}/gate_results"
-      - name: hops
+      - name: traffic
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/hops"
-      # For a lake that was upgraded from a release before 2.0, set CLWL_PREFIX to an empty text.
-      - name: held_messages
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/traffic"
+      - name: host_load
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/{{ env_var('CLWL_PREFIX', '_clwl_') }}held_messages"
-      - name: held_paths
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/host_load"
+      - name: host_shares
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/{{ env_var('CLWL_PREFIX', '_clwl_') }}held_paths"
-      - name: hop_endings
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/host_shares"
+      - name: findings
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/hop_endings"
-      - name: route_plans
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/findings"
+      - name: verdicts
         config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/route_plans"
-      - name: snapshots
-        config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/snapshots"
-      - name: rejected_messages
-        config:
-          delta_table_path: "{{ env_var('CLWL_LAKE') }}/rejected_messages"
+          delta_table_path: "{{ env_var('CLWL_LAKE') }}/verdicts"
 models:
   - name: dispositions_per_hour
     description: How messages end and why. Those that did not arrive are sum(messages) where is_harm
     config:
       materialized: table
-  - name: share_per_hour
-    description: Where each object's messages went, by hour and hop
+  - name: share_per_day
+    description: Where each queue manager sent each object's messages, by day
     config:
       materialized: table
     columns:
-      - name: dest_qmgr
+      - name: host
         data_tests: [not_null]
