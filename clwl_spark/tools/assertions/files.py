@@ -183,6 +183,9 @@ class AssertionFilesError(InputError):
 def _parse_time(text: object) -> datetime:
     if not (isinstance(text, str) and _TIME.fullmatch(text)):
         raise ValueError(text)
+    # Python cannot add every zone's offset to a time near the ends of its calendar.
+    if not "1970" <= text <= "9999-12-31":
+        raise ValueError(text)
     return datetime.fromisoformat(text)
 
 

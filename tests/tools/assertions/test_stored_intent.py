@@ -18,6 +18,8 @@ from clwl_spark.cli import main
 from clwl_spark.errors import ClwlError
 from clwl_spark.lakehouse import daily
 from clwl_spark.lakehouse.intent import IntentRows, state_intents, stored_intents, write_intent
+from clwl_spark.lakehouse.migrations.format_12.intent import carry_over
+from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.tools.assertions.intent import rows_of_files
 
 pytestmark = pytest.mark.full
@@ -164,6 +166,8 @@ def test_the_commands_use_the_intent_without_a_file_and_a_trial_leaves_it_alone(
     assert lake.what_if(change.format(55) + " ON LDN1").verdict == "ok"
     lighter = "ALTER CHANNEL(LDN2) CHLTYPE(CLUSRCVR) CLWLWGHT(10)"
     assert lake.what_if(lighter + " ON LDN2").verdict == "harm"
+    assert lake.what_if("ENDMQM LDN2", start="12:00", end="13:00").verdict == "unknown"
+    assert lake.what_if("ENDMQM ARCH", start="09:00", end="13:00").verdict == "ok"
     script = tmp_path / "LDN2.mqsc"
     script.write_text(lighter)
     review = lake.review(script=script)
@@ -185,6 +189,15 @@ def test_a_job_that_dies_has_stored_its_intent_and_its_retry_says_so(lake, tmp_p
     retry = lake.daily(**payments)
     assert retry.verdict == "harm"
     assert "more.yml" in json.dumps(retry.to_json()["intent_changes"])
+
+
+def test_an_upgrade_carries_over_the_assertions_of_the_last_job_once(lake):
+    context = lake._context
+    context.lake.delete("assertions", "intent", "intent.yml")
+    for _ in range(2):
+        carry_over(Upgrade(context))
+    assert stored(lake) == [("carried-over", LIMIT), ("carried-over", IN_A_FAILURE)]
+    assert [each.feed for each in stored_intents(context.lake)] == ["pay"]
 
 
 @pytest.mark.parametrize(

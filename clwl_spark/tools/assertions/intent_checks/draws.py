@@ -196,6 +196,7 @@ class Draws:
     Args:
         returned_at: given a host and an hour, says when the host last came back into use without a
             reset of the balancing; None if it did not. `is_thorough` looks through all history.
+        snapshot_paths: opens a snapshot, if other draws have planned its puts already.
     """
 
     def __init__(
@@ -204,13 +205,14 @@ class Draws:
         rule_set: RuleSet,
         counts: RoutedCounts,
         returned_at: Callable[..., str | None],
+        snapshot_paths: Callable[[str], Paths] | None = None,
     ) -> None:
         self._context = context
         self._rule_set = rule_set
         self.counts = counts
         self._returned_at = returned_at
         # Snapshots that differ only in channel status share most of their plans.
-        self._snapshot_paths = SnapshotPaths(context.lake, rule_set)
+        self._snapshot_paths = snapshot_paths or SnapshotPaths(context.lake, rule_set)
         self.paths_of: Callable[[str], Paths] = cache(self._open_paths)
         self.kept = KeptRoutes(context, rule_set, counts, self.paths_of)
         self._visits = cache(self._find_visits)

@@ -9,8 +9,7 @@ from functools import cache, cached_property
 from clwl_spark.checks.standbys import Standbys
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges, micros_or
-from clwl_spark.routing.paths.engine import Paths
-from clwl_spark.routing.paths.network import open_network
+from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -85,7 +84,7 @@ class PeriodCheck:
         self._causes = Causes(context)
         self._windows = [each for each in intent.windows if self._parts(intent.times_of(each))]
         self._used_windows: dict[MaintenanceWindow, Assertion] = {}
-        self._paths = cache(self._open_paths)
+        self._paths = cache(SnapshotPaths(context.lake, self._rule_set))
         self._targets = cache(self._open_targets)
         self._hourly = cache(self._open_hourly)
 
@@ -238,11 +237,15 @@ class PeriodCheck:
 
     def _open_hourly(self, span: TimeSpan) -> HourlyCheck:
         """Return the check of a span's messages. All assertions share its queries."""
-        statements = [assertion.statement for assertion in self._intent.assertions]
-        facts = [statement.fact for statement in statements if is_hourly(statement)]
+        facts = [
+            each.statement.fact
+            for each in self._intent.assertions
+            if is_hourly(each.statement)
+            and (can_be_excused(each.statement.fact) or span in self._spans_of(each))
+        ]
         context = self._context.during(span)
         counts = RoutedCounts(context.lake, facts)
-        draws = Draws(context, self._rule_set, counts, self._causes.returned_at)
+        draws = Draws(context, self._rule_set, counts, self._causes.returned_at, self._paths)
         return HourlyCheck(context, draws, facts, self._standbys(span), is_judged=self._is_judged)
 
     def _standbys(self, span: TimeSpan) -> Standbys:
@@ -256,9 +259,6 @@ class PeriodCheck:
 
     def _snapshot_before(self, span: TimeSpan) -> Snapshot | None:
         return snapshot_before(self._context, micros_or(span.since, FIRST))
-
-    def _open_paths(self, snapshot_id: str) -> Paths:
-        return Paths(open_network(self._context.source, snapshot_id), self._rule_set)
 
     def _open_targets(self, snapshot_id: str) -> Targets:
         network = self._paths(snapshot_id).network

@@ -34,6 +34,7 @@ from clwl_spark.tools.what_if.history.change import TimedChange
 from clwl_spark.tools.what_if.history.depths import measure_queues, with_shifted_depths
 from clwl_spark.tools.what_if.history.doubts import hidden_effects, replay_doubts, unknown_limits
 from clwl_spark.tools.what_if.history.extent import change_times, find_extent
+from clwl_spark.tools.what_if.history.limits import exceeded_limits
 from clwl_spark.tools.what_if.history.result import Outcome, ReplayedHistory
 from clwl_spark.tools.what_if.history.series import Stage, read_stages, stage_in_force
 from clwl_spark.tools.what_if.history.side import Reality, Side
@@ -111,6 +112,7 @@ def _compare(
     # Before an all-clear, look for harm that a replay cannot show.
     if result.judged.assessment.verdict == Verdict.OK:
         doubts += hidden_effects(context, change, real, after)
+        doubts += exceeded_limits(context, change.times, real, changed)
     return replace(result, doubts=by_urgency(doubts))
 
 
