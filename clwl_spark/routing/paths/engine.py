@@ -252,7 +252,7 @@ class Paths:
             self.plans.update(self.shortcut(missing))
             missing = self._without_plan(missing)
         if missing and (known := self._known_plans()):
-            self.plans.update(known.find(missing))
+            self.plans.update(known.find(missing, self.network.snapshot))
             missing = self._without_plan(missing)
         if self.rule_set.exit_function:
             return missing  # An exit must see only the puts that are really made.

@@ -23,6 +23,8 @@ NIGHTS = {
     "deeper queue": (queue("QM2", "Q", "K", maxdepth=9_000), sender("APP", "QM2", "RUNNING")),
     "higher rank": (queue("QM2", "Q", "K", clwlrank=5), sender("APP", "QM2", "RUNNING")),
     "stopped channel": (SECOND, sender("APP", "QM2", "STOPPED")),
+    "idle channel": (SECOND, sender("APP", "QM2", "INACTIVE")),
+    "other channel": (SECOND, sender("APP", "QM1", "RUNNING")),
 }
 
 
@@ -51,5 +53,8 @@ def test_a_put_is_planned_again_only_if_its_snapshot_can_route_it_differently(sp
         "deeper queue": ["QM1", "QM2"],
         "higher rank": ["QM2"],
         "stopped channel": ["QM1"],
+        "idle channel": ["QM1", "QM2"],
+        "other channel": ["QM1", "QM2"],
     }
-    assert plans["deeper queue"] == plan_under("deeper queue")
+    for name in ("deeper queue", "idle channel", "other channel"):
+        assert plans[name] == plan_under(name)
