@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from functools import cached_property
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -24,6 +23,7 @@ from clwl_spark.tables.timestamps import DAY, LAST
 
 HANDLE_AGE: Final = 7 * DAY
 """How long before a put its handle is taken to have been opened, if the lake has no earlier put."""
+_COMPARED_AT_ONCE: Final = 512
 
 Routes = Mapping[RouteKey, Row]
 """Rows of `route_candidates`, one for each route."""
@@ -62,6 +62,7 @@ class History:
     def __init__(self, source: TableSource, rule_set: RuleSet) -> None:
         self._source = source
         self.paths = SnapshotPaths(source, rule_set)
+        self._originals: dict[str, str] = {}
         refs = snapshot_catalog(source).refs
         bounds = pairwise([*(ref.valid_from for ref in refs), LAST])
         self.periods = {
@@ -70,27 +71,28 @@ class History:
             if start < end
         }
 
-    @cached_property
-    def _first_equal(self) -> dict[str, str]:
-        """The first of each series of snapshots that were built from equal tables.
-
-        Each hour's poll of a status table is a snapshot, and planning them all would be slow.
-        """
-        names = [c.SNAPSHOT_ID, c.TABLE, "digest", "absence"]
-        captures = defaultdict(set)
-        for name, *capture in column_tuples(
-            self._source.in_memory(TABLE_CAPTURES.name, names=names), *names
-        ):
-            captures[name].add(tuple(capture))
-        first: dict[str, str] = {}
-        for earlier, later in pairwise(self.periods):
-            if captures[later] and captures[later] == captures[earlier]:
-                first[later] = first.get(earlier, earlier)
-        return first
-
     def original(self, name: str) -> str:
-        """Return the first snapshot that has the same rows as one and all those in between."""
-        return self._first_equal.get(name, name)
+        """Return an early snapshot that has the same rows as one and all those in between.
+
+        Each hour's poll of a status table is a snapshot, and opening them all would be slow.
+        """
+        if name not in self._originals and name in self.periods:
+            names = list(self.periods)
+            start = names.index(name) // _COMPARED_AT_ONCE * _COMPARED_AT_ONCE
+            self._compare(names[start : start + _COMPARED_AT_ONCE])
+        return self._originals.get(name, name)
+
+    def _compare(self, names: Sequence[str]) -> None:
+        """Find the series of some consecutive snapshots that were built from equal tables."""
+        columns = [c.SNAPSHOT_ID, c.TABLE, "digest", "absence"]
+        rows = self._source.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, names, names=columns)
+        captures = defaultdict(set)
+        for name, *capture in column_tuples(rows, *columns):
+            captures[name].add(tuple(capture))
+        self._originals[names[0]] = names[0]
+        for earlier, later in pairwise(names):
+            is_equal = captures[later] and captures[later] == captures[earlier]
+            self._originals[later] = self._originals[earlier] if is_equal else later
 
     def stand_in(self, name: str, subjects: tuple[Subject, ...]) -> str:
         """Return one snapshot for those with equal definitions and some equal channel statuses."""

@@ -42,7 +42,7 @@ Past = Mapping[Put, Collection[PastRoute]]
 def read_past(lake: Lake, history: History, places: Collection[Put], before: int) -> Past:
     """Return each route that some puts had before a time, with its first and its last snapshot."""
     names = [name for name, period in history.periods.items() if period.start < before]
-    if not places or len(set(map(history.original, history.periods))) <= 1:
+    if not places or len(history.periods) <= 1:
         return {}
     schema = f"{c.SNAPSHOT_ID} string, position int"
     positions = frame_from_rows(lake.spark, [(name, at) for at, name in enumerate(names)], schema)
