@@ -12,6 +12,7 @@ from clwl_spark.api.results import (
 )
 from clwl_spark.tools.advise.advice import Advice
 from clwl_spark.tools.advise.new_host import NewHost
+from clwl_spark.tools.advise.remedy_result import Remedy
 from clwl_spark.tools.assertions.command import AssertResult
 from clwl_spark.tools.conform.model import Conformity
 from clwl_spark.tools.diagnose.result import Diagnosis
@@ -39,6 +40,7 @@ __all__ = [
     "NewHost",
     "ReallocationExplanation",
     "ReallocationResult",
+    "Remedy",
     "RepositoryView",
     "Review",
     "RunningExplorer",

@@ -1,1 +1,1 @@
-"""Find the weights that give wanted shares, or the definitions for a new host."""
+"""Find the weights for the stated intent or for wanted shares, or a new host's definitions."""

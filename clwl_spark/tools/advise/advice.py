@@ -82,12 +82,7 @@ class Advice:
     @property
     def commands(self) -> list[str]:
         """The MQSC that sets the advised weights, as `clwl what-if --change` takes it."""
-        return [
-            alter("CHANNEL", row[c.CHANNEL], CHLTYPE="CLUSRCVR", CLWLWGHT=row["advised"])
-            + f" ON {quote_name(row[c.DEST_QMGR])}"
-            for row in self.weights
-            if row["advised"] != row[c.CLWLWGHT]
-        ]
+        return weight_commands(self.weights)
 
     def to_json(self) -> Row:
         return {
@@ -106,6 +101,16 @@ class Advice:
             **assess(self.flow).to_json(),
             **self.flow.to_json(),
         }
+
+
+def weight_commands(weights: Sequence[Row]) -> list[str]:
+    """Return the MQSC for the channels whose `advised` weight is not their current one."""
+    return [
+        alter("CHANNEL", row[c.CHANNEL], CHLTYPE="CLUSRCVR", CLWLWGHT=row["advised"])
+        + f" ON {quote_name(row[c.DEST_QMGR])}"
+        for row in weights
+        if row["advised"] != row[c.CLWLWGHT]
+    ]
 
 
 def advise_weights(put: PutVolume, ratio: Mapping[str, int], paths: Paths) -> Advice:

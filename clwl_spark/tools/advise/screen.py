@@ -9,19 +9,51 @@ from rich.console import RenderableType
 from clwl_spark.cli.screen.terminal import Listing
 from clwl_spark.cli.screen.verdicts import verdict_lines, warning_lines
 from clwl_spark.mq.commands import script
+from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import counted, plural
 from clwl_spark.mq.vocabulary import ObjectType
-from clwl_spark.routing.paths.verdicts import assess
+from clwl_spark.routing.paths.verdicts import Verdict, assess
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.advice import REPLAYED, Advice
 from clwl_spark.tools.advise.new_host import DESIGN_TEXTS, NewHost
+from clwl_spark.tools.advise.remedy_result import Remedy, obstacle_text
 
 _MAX_OBJECTS: Final = 12
 
 
-def render_advice(result: Advice | NewHost) -> Iterator[RenderableType]:
+def render_advice(result: Remedy | Advice | NewHost) -> Iterator[RenderableType]:
+    if isinstance(result, Remedy):
+        return _remedy_parts(result)
     return new_host_lines(result) if isinstance(result, NewHost) else _weight_advice_parts(result)
+
+
+def _remedy_parts(remedy: Remedy) -> Iterator[RenderableType]:
+    yield from verdict_lines(remedy.assessment)
+    yield from warning_lines(remedy.warnings)
+    if remedy.obstacle and remedy.assessment.verdict == Verdict.OK:
+        yield f"A limit that only warns cannot be kept. {obstacle_text(remedy.obstacle)}"
+    if remedy.commands:
+        yield from ("", *remedy.commands)
+
+    after = "advised" if remedy.is_advised else "closest"
+    rows = []
+    for row in remedy.headroom[:_MAX_OBJECTS]:
+        style = ".1%" if row["kind"] == "share" else ",.0f"
+        figures = [format(row[name], style) for name in ("before", "after", "limit")]
+        rows.append((row["name"], *figures, f"{row['headroom']:.0%}", row["when"]))
+    numbers = ("now", after, "limit", "headroom")
+    title = f"Shares, and messages in the busiest hour, on snapshot {remedy.snapshot_id}"
+    yield from ("", Listing(("", *numbers, "when"), rows, numbers, title))
+    if unlisted := remedy.headroom[_MAX_OBJECTS:]:
+        yield f"--json lists {len(unlisted):,} more, which have at least as much headroom"
+
+    columns = itemgetter(c.DEST_QMGR, c.CHANNEL, c.CLWLWGHT, "advised")
+    weights = [[*map(str, columns(row))] for row in remedy.weights]
+    headings = ("queue manager", "channel", "CLWLWGHT now", after)
+    yield from ("", Listing(headings, weights, headings[2:]))
+    if remedy.others:
+        yield f"These weights also move the messages of {join_names(remedy.others)}"
 
 
 def new_host_lines(host: NewHost) -> Iterator[RenderableType]:

@@ -49,7 +49,7 @@ def test_shares_and_advice_take_mappings(context):
     result = shares.run(context, SharesOptions("QMA", {"Q": 3})).to_json()
     found = {x["dest_qmgr"]: x["share"] for x in result["queue_managers"]}
     assert (result["snapshot_id"], found) == ("two", {"QMB": 0.5, "QMC": 0.5})
-    advice = advise.run(context, AdviseOptions("QMA", "Q", want={"QMB": 3, "QMC": 1}))
+    advice = advise.run(context, AdviseOptions("Q", "QMA", want={"QMB": 3, "QMC": 1}))
     assert [x["after"] for x in advice.shares] == pytest.approx([0.75, 0.25])
 
 
@@ -76,9 +76,10 @@ def test_putting_applications_can_be_a_mapping_or_pairs():
         (lambda: IncidentOptions("Q", NOON, object_type="PIPE"), "invalid object_type"),
         (lambda: SharesOptions("QMA", {}), "specify which puts"),
         (lambda: SharesOptions("QMA", {"Q": 1.5}), "integer count"),
-        (lambda: AdviseOptions("QMA", "Q"), "exactly one"),
-        (lambda: AdviseOptions("QMA", "Q", want={"QMB": 0}), "positive whole number"),
-        (lambda: AdviseOptions("QMA", "Q", add_host=" "), "blank"),
+        (lambda: AdviseOptions("Q", "QMA", {"QMB": 1}, "QMD"), "only one"),
+        (lambda: AdviseOptions("Q", want={"QMB": 1}), "--from"),
+        (lambda: AdviseOptions("Q", "QMA", want={"QMB": 0}), "positive whole number"),
+        (lambda: AdviseOptions("Q", "QMA", add_host=" "), "blank"),
         (lambda: AssertOptions([]), "no assertion files"),
         (lambda: ConformOptions(fail_under=90), "between 0 and 1"),
         (lambda: SeparationOptions(limit=0), "at least 1"),

@@ -26,7 +26,7 @@ def test_a_uri_is_the_same_put_as_its_parts(put):
 
 def test_filters_and_advice_take_the_name():
     uri = "queue:///Q?priority=4"
-    options = IncidentOptions(uri, "1d"), ConformOptions(uri), AdviseOptions("A", uri, {"B": 1})
+    options = IncidentOptions(uri, "1d"), ConformOptions(uri), AdviseOptions(uri, "A", {"B": 1})
     assert {x.object_name for x in options} == {"Q"}
     assert len({AskOptions("shares-per-hour", object_name=x).question() for x in (uri, "Q")}) == 1
     with pytest.raises(UsageError):

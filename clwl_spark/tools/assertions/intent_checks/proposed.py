@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 from itertools import chain, repeat
 from math import ceil
-from typing import NamedTuple, cast
+from typing import Final, NamedTuple, cast
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -27,7 +27,7 @@ from clwl_spark.routing.paths.model import Branch, Put
 from clwl_spark.routing.paths.put_volume import PutVolume
 from clwl_spark.routing.paths.readings import Extent
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.snapshots.snapshot import Snapshot
+from clwl_spark.snapshots.snapshot import Memo, Snapshot
 from clwl_spark.snapshots.views import UnknownQueueManagerError
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import SnapshotAnswers, outage_case
@@ -109,6 +109,10 @@ from clwl_spark.tools.shared.loads.scenarios import (
     loads_during,
 )
 from clwl_spark.tools.shared.loads.traffic import HourlyPuts, expired_part, hourly_puts
+
+_KEPT_CONDITIONS: Final = 4
+_MOST_KEPT_COUNTS: Final = 200_000
+"""Loads are kept for the next assertion if cases times puts times hours are at most this."""
 
 _Mix = Mapping[Put, float]
 """Puts whose messages are added up, with the number of messages of each."""
@@ -214,6 +218,7 @@ class _TrafficCheck:
         self._standbys = standbys
         self._read_traffic = read_traffic
         self._zone = zone
+        self._kept_loads = Memo(_KEPT_CONDITIONS)
 
     @cached_property
     def _traffic(self) -> HourlyPuts | None:
@@ -269,6 +274,16 @@ class _TrafficCheck:
         worst_of_each = [min(of_case, key=worst_first) for of_case in outcomes.values()]
         return replace(result_of_cases(assertion, worst_of_each), figures=figures)
 
+    def _loads_during(
+        self, traffic: HourlyPuts, cases: Sequence[CaseClauses], factor: float = 1.0
+    ) -> Iterator[Loads]:
+        """Yield the loads of each case. A limit for each host often repeats the same failures."""
+        outages = tuple(map(outage_case, cases))
+        loads = (of_case for _, of_case in loads_during(self._paths, traffic, outages, factor))
+        if len(cases) * len(traffic.messages) * len(traffic.hours) > _MOST_KEPT_COUNTS:
+            return loads
+        return iter(self._kept_loads.get((outages, factor), lambda: list(loads)))
+
     def _shares(
         self, fact: ShareFact | StandbyFact, cases: Sequence[CaseClauses]
     ) -> Iterator[_Measured]:
@@ -288,8 +303,7 @@ class _TrafficCheck:
         during = paths_during(self._paths, dict.fromkeys(outages.values(), puts))
         loads: Iterator[Loads | None] = repeat(None)
         if isinstance(fact, ShareFact) and self._traffic and self._traffic.messages:
-            scenarios = loads_during(self._paths, self._traffic, [*outages.values()])
-            loads = (of_case for _, of_case in scenarios)
+            loads = self._loads_during(self._traffic, cases)
 
         for (case, outage), of_case in zip(outages.items(), loads, strict=False):
             down = down_qmgrs(outage) | self._paths.network.down
@@ -354,10 +368,10 @@ class _TrafficCheck:
             yield _Measured((), [Measurement(0.0, "there are no messages")])
             return
         factor = statement.traffic_factor
-        during = loads_during(self._paths, traffic, [outage_case(case) for case in cases], factor)
+        during = self._loads_during(traffic, cases, factor)
         required = required_value(statement)
         is_broken = False
-        for case, (_, loads) in zip(cases, during, strict=True):
+        for case, loads in zip(cases, during, strict=True):
             yield _Measured(case, [Measurement(0.0, "it gets no messages")])
             unproven_hours = set()
             for name, keys in loaded_groups(fact, loads).items():
