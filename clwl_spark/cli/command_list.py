@@ -67,10 +67,11 @@ COMMANDS: Final = {name: panel for panel, names in PANELS.items() for name in na
 _JOB_TOOLS: Final = {
     "assertions": "clwl_spark.tools.assertions.intent_checks.gates",
     "intent": "clwl_spark.tools.assertions.intent",
+    "fixes": "clwl_spark.tools.shared.latest_fixes",
     "observed": "clwl_spark.tools.conform.gates",
     "report": "clwl_spark.tools.report.write",
 }
-"""What `daily` and `validate` pass to the job, if an option asks for it."""
+"""What `daily` and `validate` pass to the job, if it needs them."""
 
 
 def command_module(name: str) -> ModuleType:

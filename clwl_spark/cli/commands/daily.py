@@ -380,7 +380,12 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
         if result.load_error:
             raise result.load_error
         mark_reported(context, result)
-    return result
+    if result.causes is None:
+        return result
+    # A morning's dumps can show the repair of yesterday's fault.
+    latest = job_tool("fixes").LatestSnapshot.of(context)
+    causes = replace(result.causes, result=latest.current_rows(result.causes.result))
+    return replace(result, causes=causes)
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         QuestionList,
         ViewList,
     )
+    from clwl_spark.lakehouse.questions.running import QueryResult
     from clwl_spark.lakehouse.questions.sql import Question
     from clwl_spark.settings import Settings
 
@@ -117,7 +118,15 @@ def run(context: Context, options: AskOptions) -> QueryAnswer:
         snapshot_catalog(context.source).note_skipped()
     if result.question.name == "unbalanced":
         result = replace(result, note=f"{result.note} {_recorded_shares_note(context)}".strip())
-    return QueryAnswer(result)
+    return QueryAnswer(_with_current_fixes(context, result))
+
+
+def _with_current_fixes(context: Context, result: QueryResult) -> QueryResult:
+    if "fix" not in result.columns:
+        return result
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
+
+    return LatestSnapshot.of(context).current_rows(result)
 
 
 def _recorded_shares_note(context: Context) -> str:
@@ -151,7 +160,8 @@ def write_page(context: Context, options: AskOptions) -> AnswerPage:
     file = Path(options.page or "")
     span = options.span_in(context.zone)
     questions = [with_parameters(x, None, span) for x in list_questions().questions]
-    results = run_questions(context.during(span), questions, options.limit)
+    stored = run_questions(context.during(span), questions, options.limit)
+    results = [_with_current_fixes(context, result) for result in stored]
     text = answers_page(context.source.root, results, described_views().values(), datetime.now(UTC))
     write_output_file(file, text, "--page")
     return AnswerPage(file, results)

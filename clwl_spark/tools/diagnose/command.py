@@ -92,14 +92,20 @@ class DiagnoseOptions(flags.PeriodOptions):
 def run(context: Context, options: DiagnoseOptions) -> Diagnosis:
     """Find why messages do not arrive, from a snapshot, the lake's messages and given files."""
     from clwl_spark.tools.diagnose.estate import diagnose_snapshot, known_observer
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
     context = context.during(options.span_in(context.zone))
     snapshot_id = context.snapshot(options.snapshot, options.at)
     options = replace(options, observer=known_observer(context, snapshot_id, options.observer))
     with options.read_evidence() as files:
-        if not options.has_evidence:
-            return diagnose_snapshot(context, snapshot_id)
-        return _diagnose_with_engine(context, snapshot_id, files, options)
+        if options.has_evidence:
+            diagnosis = _diagnose_with_engine(context, snapshot_id, files, options)
+        else:
+            diagnosis = diagnose_snapshot(context, snapshot_id)
+        if files.readings:
+            return diagnosis
+    latest = LatestSnapshot.of(context, unless=snapshot_id)
+    return replace(diagnosis, findings=latest.current_findings(diagnosis.findings))
 
 
 def run_without_lake(settings: Settings, options: DiagnoseOptions) -> Diagnosis:

@@ -62,6 +62,7 @@ from clwl_spark.tools.diagnose.traffic import (
     puts_and_history,
     tables_of_files,
 )
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
 
 def diagnose_snapshot(
@@ -146,11 +147,13 @@ def examine_estate(
     # The lake's doubts and MQ's records apply only if no file has changed the snapshot.
     if snapshot_id and not files.readings:
         diagnosis = with_account(diagnosis, context, snapshot_id, checks.history, estate)
+    # The user's own definitions are newer than any that the lake has.
+    latest = LatestSnapshot(lambda: paths) if files.readings else LatestSnapshot.of(context)
     return replace(
         estate,
         found=diagnosis,
         paths=paths,
-        find_stored=StoredFailures(context.lake).like,
+        find_stored=StoredFailures(context.lake, latest).like,
         status_of=_current_status(context, paths.network, files),
         channels_to=partial(_channels_to, paths.network),
         guesses=guesses,

@@ -4,6 +4,7 @@ A snapshot cannot show a failure that only lasted during an outage, such as a tr
 that a backlog filled. The lake has stored it, under the snapshot of that time.
 """
 
+from dataclasses import replace
 from datetime import UTC
 from functools import cached_property
 from typing import Final
@@ -23,6 +24,7 @@ from clwl_spark.tables.backlogs import NOT_PREDICTED
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import CAUSE, COPIES, ENDING_COLUMNS, ENDING_ID, FINAL
 from clwl_spark.tools.diagnose.failures import Failure, StoredFailure
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
 _NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR, c.DEST_OBJECT, c.DEST_QMGR)
 _MAX_ROWS: Final = 10_000
@@ -32,8 +34,9 @@ _MAX_ROWS: Final = 10_000
 class StoredFailures:
     """The failures of a lake's period. They are only read if the evidence has a failure."""
 
-    def __init__(self, lake: Lake) -> None:
+    def __init__(self, lake: Lake, latest: LatestSnapshot) -> None:
         self._lake = lake
+        self._latest = latest
 
     def like(self, failure: Failure) -> list[StoredFailure]:
         """Return the failures with the same reason, queue manager and name, the latest first."""
@@ -43,7 +46,7 @@ class StoredFailures:
                 by_ending.setdefault(ending, []).append(row)
         found = [
             StoredFailure(
-                ending,
+                self._with_current_fix(ending),
                 round(sum(row[WEIGHT] for row in rows)),
                 min(row[c.PUT_TIME] for row in rows).astimezone(UTC),
                 max(row[LAST_PUT] for row in rows).astimezone(UTC),
@@ -51,6 +54,11 @@ class StoredFailures:
             for ending, rows in by_ending.items()
         ]
         return sorted(found, key=lambda stored: stored.last_put, reverse=True)
+
+    def _with_current_fix(self, ending: Ending) -> Ending:
+        detail, fix = ending.detail_and_fix()
+        fix = self._latest.current_fix(fix, ending.disposition)
+        return replace(ending, diagnosis=(detail, fix))
 
     @cached_property
     def _rows(self) -> list[tuple[Ending, Row]]:

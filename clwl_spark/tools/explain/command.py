@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from clwl_spark.cli.base import flags
@@ -67,8 +67,15 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
         length=options.length,
     )
     if context.is_long_lived:
-        return explain_cached(context.cache(PlanCache), context.source, request)
-    return explain(context.source, request)
+        found = explain_cached(context.cache(PlanCache), context.source, request)
+    else:
+        found = explain(context.source, request)
+    if not (snapshot and found.fix_check):
+        return found
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
+
+    latest = LatestSnapshot.of(context, unless=snapshot)
+    return replace(found, fix_check=latest.current_check(found.fix_check))
 
 
 def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:

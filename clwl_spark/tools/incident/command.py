@@ -67,6 +67,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     from clwl_spark.time_options import TimeSpan
     from clwl_spark.tools.incident.evidence import PutFilter
     from clwl_spark.tools.incident.incident import investigate_incident, resolve_question
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
     puts = PutFilter(options.object_name, options.qmgr, options.object_type)
     question = resolve_question(context.lake, puts, options.since, options.until)
@@ -75,7 +76,15 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     until = optional_datetime(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)
     account = read_account(Inquiry(context.during(period)), counts=False)
-    return replace(found, assessment=account.qualify(found.assessment), doubts=account.doubts)
+    latest = LatestSnapshot.of(context, unless=found.after)
+    return replace(
+        found,
+        assessment=account.qualify(found.assessment),
+        doubts=account.doubts,
+        causes=latest.current_findings(found.causes),
+        advice=list(dict.fromkeys(map(latest.current_fix, found.advice))),
+        fix_check=latest.current_check(found.fix_check),
+    )
 
 
 def show(context: Context, options: IncidentOptions, result: Incident) -> TextParts:

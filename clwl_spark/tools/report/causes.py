@@ -27,6 +27,7 @@ from clwl_spark.tables.timestamps import from_epoch_micros, optional_timestamp
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.report.endings import PutNames, RootCause, RoutedEndings, RoutedFlow
 from clwl_spark.tools.report.repairs import Standing, Status, check_repair, retry_puts
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
 _IMPACTS: Final = {"harm": Impact.HARM, "warn": Impact.UNREAD, "unknown": Impact.UNCLEAR}
 _MAX_FIXES: Final = 3
@@ -131,13 +132,14 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
     merged_causes = _merge_causes(later | in_period, standings, findings)
 
     totals = _messages_by_put(routed.flows)
+    latest = LatestSnapshot(lambda: present.paths if present else None)
     listed = []
     for merged in merged_causes:
         flows = _flows_that_met(merged.causes, in_period)
         if flows:
             # Clear the finding's own counts, so that only the period's routed messages count.
             finding = replace(
-                merged.finding or _describe(flows),
+                merged.finding or _describe(flows, latest),
                 flows=_affected(flows, totals),
                 counted=(),
                 recorded=0,
@@ -147,7 +149,7 @@ def list_causes(routed: RoutedEndings, present: Present | None) -> list[ListedCa
             listed.append(ListedCause(finding, merged.standing, flows, snapshot_id))
         elif merged.standing.status == Status.BROKEN:
             # Only later traffic met this cause, so it matters only while it is broken.
-            finding = merged.finding or _describe(_flows_that_met(merged.causes, later))
+            finding = merged.finding or _describe(_flows_that_met(merged.causes, later), latest)
             listed.append(ListedCause(finding, merged.standing, flows))
 
     # A fault that the latest diagnosis found is broken, even if no message has met it.
@@ -257,7 +259,7 @@ def _standings(
     return standings
 
 
-def _describe(flows: Sequence[RoutedFlow]) -> Finding:
+def _describe(flows: Sequence[RoutedFlow], latest: LatestSnapshot) -> Finding:
     """Build a finding for a cause that the latest diagnosis lacks, from its flows' stored texts."""
     last = max(flows, key=lambda flow: flow.last_put)
     cause = last.cause
@@ -265,8 +267,9 @@ def _describe(flows: Sequence[RoutedFlow]) -> Finding:
     kind = Fault.of(cause.kind or last.disposition, "", "", "").kind
     qmgrs = join_names(flow.cause.qmgr or flow.final_qmgr for flow in flows)
     summary = _as_sentences([last.detail, _describe_effect(last, flows)])
-    distinct_fixes = list(dict.fromkeys(flow.fix for flow in flows if flow.fix))
-    fix = _as_sentences(distinct_fixes[:_MAX_FIXES])
+    stored = {flow.fix: flow.disposition for flow in flows if flow.fix}
+    current = (latest.current_fix(fix, stored[fix]) for fix in list(stored)[:_MAX_FIXES])
+    fix = _as_sentences(dict.fromkeys(current))
     return Finding(kind, qmgrs, cause.object, summary, fix, _IMPACTS[cause.state])
 
 

@@ -13,17 +13,14 @@ from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 
 from clwl_spark.checks.channels import DOWN_STATUSES, worst_channel_status
-from clwl_spark.mq.algorithm.transmit import TransmissionQueues, xmitq_after_next_start
 from clwl_spark.mq.vocabulary import (
     SYSTEM_CLUSTER_TRANSMIT,
     ChannelType,
-    DefaultTransmissionQueue,
     Disposition,
     PlanKind,
-    QueueType,
     Reason,
-    Usage,
 )
+from clwl_spark.routing.paths.changes.restart import xmitq_in_use
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import put_names
 from clwl_spark.routing.paths.flows import Flow
@@ -32,17 +29,14 @@ from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.queues import FILLED_BY_BACKLOG, delivery_ending
 from clwl_spark.routing.paths.root_causes import at_root
 from clwl_spark.rows import Row, group_by, only_keys
-from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS, QUEUES
+from clwl_spark.tables import CHANNEL_STATUS, MESSAGE_CHANNEL_STATUS, QUEUE_STATUS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import NOT_PREDICTED
 from clwl_spark.tools.report.endings import RootCause, RoutedFlow
+from clwl_spark.tools.shared.latest_fixes import LEFT_TO_DO
 
 _SHOWN_BY: Final = {"QUEUE_FULL": c.CURDEPTH, "NO_READER": c.IPPROCS, "STRAY_QUEUE": c.IPPROCS}
 _UNKNOWN_NAMES: Final = (Reason.UNKNOWN_OBJECT_NAME, Reason.UNKNOWN_REMOTE_Q_MGR)
-_AFTERWARDS: Final[dict[str, str]] = {
-    Disposition.WAITING: "The waiting messages may have been sent since.",
-    Disposition.DEAD_LETTERED: "Dead letters stay where they are until they are handled.",
-}
 _STILL_BOUND: Final = "New opens avoid it, but a handle that is bound to it does not."
 
 
@@ -129,7 +123,7 @@ def check_repair(
     doubt = next(_doubts(network, failed, endings, retried), "")
     if doubt:
         return Standing(Status.UNPROVEN, doubt)
-    afterwards = only_keys(_AFTERWARDS, {flow.disposition for flow in failed})
+    afterwards = only_keys(LEFT_TO_DO, {flow.disposition for flow in failed})
     sentences = [f"Snapshot {snapshot_id} no longer has this fault.", *sorted(afterwards.values())]
     return Standing(Status.REPAIRED, " ".join(sentences))
 
@@ -250,7 +244,7 @@ def _is_served(network: Network, xmitq: Row) -> bool:
         if row[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR") and _may_serve(network, row, xmitq)
     ]
     all_run = all(sender[c.STATUS] == "RUNNING" for sender in senders)
-    return all_run and any(_xmitq_of(network, sender) == xmitq[c.QUEUE] for sender in senders)
+    return all_run and any(xmitq_in_use(network, sender) == xmitq[c.QUEUE] for sender in senders)
 
 
 def _may_serve(network: Network, status: Row, xmitq: Row) -> bool:
@@ -263,23 +257,4 @@ def _may_serve(network: Network, status: Row, xmitq: Row) -> bool:
         # The status does not name the queue, and a switch to the defined one may still be pending.
         # So the channel could be using any cluster transmission queue.
         return bool(xmitq[c.CLCHNAME] or name.startswith(f"{SYSTEM_CLUSTER_TRANSMIT}."))
-    return _xmitq_of(network, status) in (name, "")
-
-
-def _xmitq_of(network: Network, status: Row) -> str:
-    """Return a sending channel's XMITQ, from its status or else the definitions; '' if unknown."""
-    if status[c.XMITQ]:
-        return str(status[c.XMITQ])
-    qmgr = status[c.QMGR]
-    if status[c.CHLTYPE] != ChannelType.CLUSSDR:
-        return network.channel(qmgr, status[c.CHANNEL]).get(c.XMITQ) or ""
-
-    claims = [
-        (queue[c.QUEUE], queue[c.CLCHNAME])
-        for queue in network.snapshot.lookup(QUEUES, c.QMGR, [qmgr])
-        if queue[c.CLCHNAME]
-        and queue[c.USAGE] == Usage.XMITQ
-        and queue[c.QTYPE] != QueueType.QMODEL
-    ]
-    defclxq = network.snapshot.qmgr(qmgr).get(c.DEFCLXQ) or DefaultTransmissionQueue.SCTQ
-    return xmitq_after_next_start(status[c.CHANNEL], TransmissionQueues(defclxq, claims))
+    return xmitq_in_use(network, status) in (name, "")

@@ -21,10 +21,15 @@ _COMMAND: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class FixCheck:
-    """Suggested commands, as `what-if --change` takes them, and the verdict once they have run."""
+    """Suggested commands, as `what-if --change` takes them, and the verdict once they have run.
+
+    Attributes:
+        outdated: why they no longer fit the latest snapshot, if they are for an earlier one.
+    """
 
     commands: Sequence[str]
     assessment: Assessment
+    outdated: str = ""
 
     @classmethod
     def failed(cls, commands: Sequence[str], error: ClwlError) -> "FixCheck":
@@ -36,11 +41,13 @@ class FixCheck:
     def text(self) -> str:
         """A sentence that says whether the suggested MQSC fixes the problem."""
         result = "is not enough" if self.assessment.verdict == Verdict.HARM else "was simulated"
-        return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}"
+        warning = f" Do not run it now. {self.outdated}" if self.outdated else ""
+        return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}{warning}"
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the JSON key `fix_check`."""
-        return {"commands": list(self.commands), **self.assessment.to_json()}
+        commands = list(self.commands)
+        return {"commands": commands, **self.assessment.to_json(), "outdated": self.outdated}
 
 
 def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
@@ -67,6 +74,10 @@ def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:
         return FixCheck.failed(commands, error)
     fixed = after.flows(put for put, _ in suggested)
     return FixCheck(commands, worst_assessment(fixed.values()))
+
+
+def has_commands(fix: str) -> bool:
+    return bool(_COMMAND.search(fix))
 
 
 def extract_commands(network: Network, fix: str) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from clwl_spark.cli.base import flags
@@ -107,7 +107,13 @@ def run(context: Context, options: TraceOptions) -> Trace:
     if context.is_long_lived and not isinstance(lake, Snapshot):
         version = context.cache(PlanCache).current(lake)
         lake = version.snapshot(lake, snapshot) if version else lake
-    return trace(lake, request)
+    found = trace(lake, request)
+    if not (snapshot and found.fix_check):
+        return found
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
+
+    latest = LatestSnapshot.of(context, unless=snapshot)
+    return replace(found, fix_check=latest.current_check(found.fix_check))
 
 
 def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:

@@ -63,13 +63,22 @@ class WhereResult:
 def run(context: Context, options: WhereOptions) -> WhereResult:
     """Locate a routed message: its route, its transmission queue and whether it was sent."""
     from clwl_spark.snapshots.catalog import snapshot_catalog
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
     from clwl_spark.tools.where.message_ends import with_ends
     from clwl_spark.tools.where.where import locate_messages
 
     lake = context.lake
     found = locate_messages(lake, options.query(context.zone), context.rule_set())
     snapshot_catalog(lake, or_empty=True).note_skipped(until=options.query(context.zone).at)
-    return WhereResult([with_ends(lake, message) for message in found])
+    messages = [with_ends(lake, message) for message in found]
+    latest = LatestSnapshot.of(context)
+    for message in messages:
+        ends = message["dispositions"]
+        for end in ends:
+            end["fix"] = latest.current_fix(end["fix"], end["disposition"])
+        for cause in (cause for hop in message["hops"] for cause in hop["causes"]):
+            cause["fix"] = latest.current_fix(cause["fix"], ends[0]["disposition"] if ends else "")
+    return WhereResult(messages)
 
 
 def show(_context: Context, _options: WhereOptions, result: WhereResult) -> TextParts:

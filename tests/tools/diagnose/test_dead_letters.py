@@ -102,7 +102,9 @@ def test_the_lake_knows_which_queue_was_full(tutorial, tmp_path, name, dest_qmgr
     cause = tutorial.diagnose(dead_letter(tmp_path, name, dest_qmgr, b"20260922")).causes[0]
     assert (cause["qmgr"], cause["object"]) == ("HUB1", "XMIT.DEPOT1")
     assert "143" in cause["summary"]
-    assert "MAXDEPTH(400)" in cause["fix"]
+    # The latest snapshot has the repair, so only the dead letters are left to handle.
+    assert "MAXDEPTH" not in cause["fix"]
+    assert "runmqdlq" in cause["fix"]
 
 
 def test_a_failure_of_another_day_is_not_taken_for_the_cause(tutorial, tmp_path):

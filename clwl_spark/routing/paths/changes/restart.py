@@ -91,6 +91,15 @@ def _xmitq_switches(
     return switches
 
 
+def xmitq_in_use(network: Network, status: Row) -> str:
+    """Return a sending channel's XMITQ, from its status or else the definitions; '' if unknown."""
+    if status[c.XMITQ]:
+        return str(status[c.XMITQ])
+    if status[c.CHLTYPE] == ChannelType.CLUSSDR:
+        return _selected_xmitq(network, status[c.QMGR], status[c.CHANNEL])
+    return network.channel(status[c.QMGR], status[c.CHANNEL]).get(c.XMITQ) or ""
+
+
 def _selected_xmitq(network: Network, qmgr: str, channel: str) -> str:
     settings = _xmitq_settings(network).get(qmgr, TransmissionQueues())
     return xmitq_after_next_start(channel, settings)

@@ -63,9 +63,12 @@ class Outcome:
             "arrived": "on time",
             "no_subscriber": "without a subscriber",
         }
-        return ", ".join(
+        text = ", ".join(
             f"{format_amount(counts[key])} {label}" for key, label in labels.items() if counts[key]
         )
+        if unread := self.dispositions.totals.get(Disposition.NO_READER):
+            text += f" ({format_amount(unread)} on a queue without a reader)"
+        return text
 
     def to_json(self) -> Row:
         return {

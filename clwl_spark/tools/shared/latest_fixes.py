@@ -1,0 +1,175 @@
+"""Try the MQSC of an earlier fault on the latest snapshot, before it is advised.
+
+A fix is worded for the snapshot in which its fault was found. If the fault has been repaired since,
+the same command can undo that: MAXDEPTH(400) doubles a limit of 200, but cuts one of 50,000.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import cached_property, partial
+from typing import Final, NamedTuple, Self
+
+from clwl_spark.checks.channels import worst_channel_status
+from clwl_spark.errors import ClwlError
+from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.questions.running import QueryResult
+from clwl_spark.mq.attributes import column_default
+from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.paths.changes.apply import NO_EFFECT
+from clwl_spark.routing.paths.changes.effect import Effect
+from clwl_spark.routing.paths.changes.operations import NothingHitError
+from clwl_spark.routing.paths.changes.rows import ChangedRow
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.network import open_network
+from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import QUEUES
+from clwl_spark.tables import columns as c
+from clwl_spark.tools.shared.fixes import (
+    FixCheck,
+    extract_commands,
+    has_commands,
+    paths_after_commands,
+)
+
+LEFT_TO_DO: Final[dict[str, str]] = {
+    Disposition.WAITING: "The waiting messages may have been sent since.",
+    Disposition.DEAD_LETTERED: "Replay the dead letters with the handler runmqdlq.",
+    Disposition.REFUSED: "The applications must put the refused messages again.",
+}
+"""A repair does not bring back the messages that have met the fault."""
+_IF_UNKNOWN: Final = "Replay any dead letters with the handler runmqdlq."
+_MOST_FOLLOWED: Final = 10
+"""Following the puts takes planning, so an answer's later fixes are only checked for repairs."""
+
+
+class _Trial(NamedTuple):
+    """The commands of a fix that are still needed, and a sentence on the others, if any."""
+
+    left: Sequence[str]
+    why: str = ""
+
+
+class LatestSnapshot:
+    """Brings fixes up to date. The snapshot is only read if one of them has MQSC."""
+
+    def __init__(self, open_paths: Callable[[], Paths | None]) -> None:
+        self._open_paths = open_paths
+        self._trials: dict[tuple[str, ...], _Trial] = {}
+
+    @classmethod
+    def of(cls, context: Context, *, unless: str | None = None) -> Self:
+        """Use a lake's latest valid snapshot. If that is `unless`, the fixes are its own."""
+        return cls(partial(_latest_paths, context, unless))
+
+    @cached_property
+    def _paths(self) -> Paths | None:
+        return self._open_paths()
+
+    def current_fix(self, fix: str, disposition: str = "") -> str:
+        """Return a fix as it is, or what is left of it. `disposition` is that of its messages."""
+        if not has_commands(fix) or self._paths is None:
+            return fix
+        trial = self._trial(self._paths, extract_commands(self._paths.network, fix))
+        if not trial.why:
+            return fix
+        rest = LEFT_TO_DO.get(disposition, _IF_UNKNOWN)
+        if trial.left:
+            rest = f"What is left is {'; '.join(trial.left)}."
+        # Like any fix, it ends without a full stop.
+        return f"{trial.why} {rest}".rstrip(". ")
+
+    def current_findings(self, findings: Iterable[Finding]) -> list[Finding]:
+        current = []
+        for finding in findings:
+            fix = self.current_fix(finding.fix)
+            current.append(finding if fix == finding.fix else replace(finding, fix=f"{fix}."))
+        return current
+
+    def current_rows(self, result: QueryResult) -> QueryResult:
+        """Bring the column `fix` of a question's answer up to date."""
+        at = result.columns.index("fix")
+        rows = (
+            (*row[:at], row[at] and self.current_fix(row[at]), *row[at + 1 :])
+            for row in result.rows
+        )
+        return replace(result, rows=tuple(rows))
+
+    def current_check(self, check: FixCheck | None) -> FixCheck | None:
+        """Add to the check of an earlier snapshot's fix what the latest snapshot says."""
+        if check is None or self._paths is None:
+            return check
+        return replace(check, outdated=self._trial(self._paths, check.commands).why)
+
+    def _trial(self, paths: Paths, commands: Sequence[str]) -> _Trial:
+        if tuple(commands) not in self._trials:
+            follows_puts = len(self._trials) < _MOST_FOLLOWED
+            self._trials[tuple(commands)] = _try_commands(
+                paths, commands, follows_puts=follows_puts
+            )
+        return self._trials[tuple(commands)]
+
+
+def _latest_paths(context: Context, unless: str | None) -> Paths | None:
+    valid = snapshot_catalog(context.source, or_empty=True).valid
+    if not valid or valid[-1].snapshot_id == unless:
+        return None
+    return Paths(open_network(context.source, valid[-1].snapshot_id), context.rule_set())
+
+
+def _try_commands(paths: Paths, commands: Sequence[str], *, follows_puts: bool) -> _Trial:
+    snapshot = f"snapshot {paths.network.snapshot_id}"
+    left = [command for command in commands if not _is_made(paths, command)]
+    if commands and not left:
+        return _Trial((), f"This is already repaired in {snapshot}.")
+    why = f"Part of this is already repaired in {snapshot}." if len(left) < len(commands) else ""
+    if not (left and follows_puts):
+        return _Trial(left, why)
+    try:
+        comparison = Effect(paths, paths_after_commands(paths, left).network).comparison()
+    except ClwlError:
+        # MQ rejects the commands too, or only their effect is not simulated.
+        return _Trial(left, why)
+    if comparison.new_harm:
+        harm = comparison.assessment.summary
+        return _Trial((), f"The usual fix would do harm in {snapshot}: {harm}")
+
+    # The fault can have been repaired elsewhere. Another queue of the missing name would then take
+    # the messages of the real one, although none would fail.
+    defines = any(command.startswith("DEFINE") for command in left)
+    moved = [change.before for change in comparison.changes if change.is_changed]
+    if defines and moved and not any(flow.problems for flow in moved):
+        return _Trial((), f"This is already repaired in another way in {snapshot}.")
+    return _Trial(left, why)
+
+
+def _is_made(paths: Paths, command: str) -> bool:
+    """Return whether the snapshot has what a command is to achieve, or more than that."""
+    # Most fixes have no MQSC, and importing its parser would slow them down.
+    from clwl_spark.routing.paths.changes import parser  # noqa: PLC0415
+
+    network = paths.network
+    try:
+        change = parser.parse_change(command)
+        if isinstance(change, parser.ChannelCommand):
+            return worst_channel_status(network, change.on, change.channel) == "RUNNING"
+        if not isinstance(change, parser.DefinitionChange):
+            return False  # A snapshot need not show its effect.
+        parsed = change.command
+        if parsed.kind == "queue" and parsed.verb != "ALTER":
+            return bool(network.queue(change.on, parsed.name)) == (parsed.verb == "DEFINE")
+        changed = paths_after_commands(paths, [command]).network
+    except ClwlError as error:
+        return isinstance(error, NothingHitError) and str(error) == NO_EFFECT
+    return any(map(_lowers_a_limit, Effect(paths, changed).differences))
+
+
+def _lowers_a_limit(row: ChangedRow) -> bool:
+    if not (row.before and row.after):
+        return False
+    # A limit that was not captured is taken to be MQ's default.
+    return any(
+        row.after[column] < (row.before[column] or int(column_default(QUEUES.name, column)))
+        for column in (c.MAXDEPTH, c.MAXMSGL)
+        if column in row.columns
+    )

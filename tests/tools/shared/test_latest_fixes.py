@@ -1,0 +1,153 @@
+"""The advice for an earlier fault, applied to an estate that still has it and to a repaired one."""
+
+import re
+
+import pytest
+from support.estates.small_estates import member, network_of, script, shown
+from support.lakes.tutorial import TUESDAY, tutorial_lake
+
+import clwl_spark as cw
+from clwl_spark.routing.paths.changes.effect import Effect
+from clwl_spark.routing.paths.engine import Paths
+from clwl_spark.routing.paths.model import Put
+from clwl_spark.tools.shared.fixes import extract_commands, paths_after_commands
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
+
+pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+PUTS = {
+    "put-disabled": Put("APP", "CLOSED"),
+    "full": Put("APP", "FULL"),
+    "too long": Put("APP", "SMALL", length=2000),
+    "get-disabled": Put("APP", "UNREAD"),
+    "not shared": Put("APP", "PRIVATE"),
+    "no transmission queue": Put("APP", "LOST"),
+    "not a transmission queue": Put("APP", "MISUSED"),
+    "stopped channel": Put("APP", "BEHIND"),
+    "publications disabled": Put("APP", "news", object_type="TOPIC"),
+    "different ciphers": Put("APP", "PAY"),
+}
+
+
+def estate(spark, *, is_repaired):
+    def either(broken, repaired):
+        return repaired if is_repaired else broken
+
+    host = member(
+        "HOST",
+        "ALTER QMGR REPOS(K)",
+        f"DEFINE QLOCAL(CLOSED) CLUSTER(K) PUT({either('DISABLED', 'ENABLED')})",
+        f"DEFINE QLOCAL(FULL) CLUSTER(K) MAXDEPTH({either(200, 50000)})",
+        f"DEFINE QLOCAL(SMALL) CLUSTER(K) MAXMSGL({either(1000, 90000)})",
+        f"DEFINE QLOCAL(UNREAD) CLUSTER(K) GET({either('DISABLED', 'ENABLED')})",
+        f"DEFINE QLOCAL(PRIVATE) {either('', 'CLUSTER(K)')}",
+    )
+    sender = "CHLTYPE(SDR) CONNAME('bank')"
+    triggered = "USAGE(XMITQ) TRIGGER INITQ(SYSTEM.CHANNEL.INITQ)"
+    app = member(
+        "APP",
+        "ALTER QMGR REPOS(K)",
+        f"DEFINE QLOCAL(BANK) {triggered}",
+        f"DEFINE QLOCAL(PLAIN) {either('', triggered)}",
+        either("", f"DEFINE QLOCAL(MISSING) {triggered}"),
+        # The ciphers are made to agree at the other end than the one that was advised.
+        f"DEFINE CHANNEL(TO.BANK) {sender} XMITQ(BANK) SSLCIPH({either('ANY_TLS12', 'ANY_TLS13')})",
+        "DEFINE QREMOTE(PAY) RNAME(PAY) RQMNAME(BANK)",
+        "DEFINE QREMOTE(LOST) RNAME(PAY) RQMNAME(BANK) XMITQ(MISSING)",
+        "DEFINE QREMOTE(MISUSED) RNAME(PAY) RQMNAME(BANK) XMITQ(PLAIN)",
+        f"DEFINE TOPIC(NEWS) TOPICSTR('news') PUB({either('DISABLED', 'ENABLED')})",
+    )
+    cipher = either("", "SSLCIPH(ANY_TLS13)")
+    bank = script("BANK", f"DEFINE CHANNEL(TO.BANK) CHLTYPE(RCVR) {cipher}", "DEFINE QLOCAL(PAY)")
+    far = f"CHANNEL(K.FAR) CHLTYPE(CLUSSDR) RQMNAME(FAR) STATUS({either('STOPPED', 'RUNNING')})"
+    network = network_of(
+        spark,
+        *(host, app, bank, member("FAR", "DEFINE QLOCAL(BEHIND) CLUSTER(K)")),
+        shown("APP", "CHSTATUS", far),
+        shown("HOST", "QSTATUS", f"QUEUE(FULL) TYPE(QUEUE) CURDEPTH({either(200, 900)})"),
+    )
+    return Paths(network)
+
+
+@pytest.fixture(scope="module")
+def broken(spark):
+    paths = estate(spark, is_repaired=False)
+    paths.flows(PUTS.values())
+    return paths
+
+
+@pytest.fixture(scope="module")
+def repaired(spark):
+    return estate(spark, is_repaired=True)
+
+
+def fix_for(paths, kind):
+    flow = paths.flow(PUTS[kind])
+    (fix,) = {ending.fix for ending in (*flow.endings, *flow.problems) if ending.fix}
+    assert extract_commands(paths.network, fix), fix
+    return fix
+
+
+@pytest.mark.parametrize("kind", PUTS)
+def test_a_fix_is_kept_while_the_fault_remains_and_harms_no_message(broken, kind):
+    fix = fix_for(broken, kind)
+    assert LatestSnapshot(lambda: broken).current_fix(fix) == fix
+    fixed = paths_after_commands(broken, extract_commands(broken.network, fix))
+    comparison = Effect(broken, fixed.network).comparison(dict.fromkeys(PUTS.values(), 1.0))
+    assert not comparison.new_harm
+
+
+@pytest.mark.parametrize("kind", PUTS)
+def test_no_command_is_advised_once_the_fault_is_repaired(broken, repaired, kind):
+    advice = LatestSnapshot(lambda: repaired).current_fix(fix_for(broken, kind), "dead_lettered")
+    assert not extract_commands(repaired.network, advice)
+    assert "runmqdlq" in advice
+
+
+def test_no_queue_is_defined_for_a_name_that_now_resolves(repaired):
+    advice = LatestSnapshot(lambda: repaired).current_fix("DEFINE QLOCAL(PRIVATE) on APP")
+    assert not extract_commands(repaired.network, advice)
+
+
+def test_only_the_rest_of_a_half_repaired_fault_is_advised(broken):
+    fix = f"{fix_for(broken, 'put-disabled')}, and ALTER QLOCAL(FULL) MAXDEPTH(100) on HOST"
+    advice = LatestSnapshot(lambda: broken).current_fix(fix)
+    assert "PUT(ENABLED)" in advice
+    assert "MAXDEPTH" not in advice
+
+
+def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark):
+    with cw.lake(tutorial_lake(spark)) as lake:
+        failed = lake.view("puts", **TUESDAY).where("progress = 'failed'").first()
+        answers = [
+            lake.diagnose(reason=2053, qmgr=failed.qmgr, object_name=failed.object_name, **TUESDAY),
+            lake.where(f"{failed.qmgr}:{failed.put_seq}"),
+            lake.ask("causes", **TUESDAY),
+        ]
+        for answer in answers:
+            text = answer.to_json()
+            assert "XMIT.DEPOT1" in str(text)
+            assert not re.search(r"ALTER QLOCAL\(XMIT.DEPOT1\) MAXDEPTH", str(text))
+
+
+@pytest.mark.usefixtures("spark")
+@pytest.mark.parametrize(("first", "verdict"), [("", "unknown"), ("STOP CHANNEL(TO.B)", "ok")])
+def test_a_transmission_queue_is_deleted_only_after_its_channel_is_stopped(
+    tmp_path, first, verdict
+):
+    lines = ["DEFINE QLOCAL(OWN) USAGE(XMITQ) CLCHNAME(TO.B)"]
+    (tmp_path / "now").mkdir()
+    (tmp_path / "now/A.mqsc").write_text(member("A", "ALTER QMGR REPOS(K)", *lines))
+    (tmp_path / "now/B.mqsc").write_text(member("B", "ALTER QMGR REPOS(K)").replace("K.B", "TO.B"))
+    status = "CHANNEL(TO.B) CHLTYPE(CLUSSDR) RQMNAME(B) STATUS(RUNNING) XMITQ(OWN)"
+    (tmp_path / "now/A.txt").write_text(shown("A", "CHSTATUS", status))
+    again = first.replace("STOP", "START")
+    (tmp_path / "A.mqsc").write_text(script("A", first, "DELETE QLOCAL(OWN)", again))
+    assert cw.review(tmp_path / "now", script=tmp_path / "A.mqsc").verdict == verdict
+
+
+def test_a_replay_counts_the_messages_without_a_reader(spark):
+    with cw.lake(tutorial_lake(spark)) as lake:
+        change = "STOP CONSUMERS(PARCEL.BOOK) ON DEPOT1"
+        replay = lake.what_if_history(change, since="2026-09-23")
+    assert "790 on a queue without a reader" in replay.to_json()["verdict_text"]
