@@ -12,7 +12,6 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.settings import read_settings
 from clwl_spark.tools.advise import command as advise
 from clwl_spark.tools.advise.command import AdviseOptions
-from clwl_spark.tools.assertions.command import AssertOptions
 from clwl_spark.tools.conform.command import ConformOptions, ConformResult
 from clwl_spark.tools.conform.model import Conformity, Difference
 from clwl_spark.tools.incident.command import IncidentOptions
@@ -80,7 +79,6 @@ def test_putting_applications_can_be_a_mapping_or_pairs():
         (lambda: AdviseOptions("Q", want={"QMB": 1}), "--from"),
         (lambda: AdviseOptions("Q", "QMA", want={"QMB": 0}), "positive whole number"),
         (lambda: AdviseOptions("Q", "QMA", add_host=" "), "blank"),
-        (lambda: AssertOptions([]), "no assertion files"),
         (lambda: ConformOptions(fail_under=90), "between 0 and 1"),
         (lambda: SeparationOptions(limit=0), "at least 1"),
         (lambda: ValidateOptions(outcomes=True, observed=True), "cannot be combined"),
