@@ -57,6 +57,7 @@ nav:
       - Query from Python and SQL: how-to/python-and-sql.md
       - Add quality gates: how-to/validate.md
       - Check the balance and the load: how-to/balance.md
+      - Keep the intent through a month: how-to/intent.md
       - Deploy: how-to/deploy.md
       - How MQ chooses: concepts/how-mq-chooses.md
       - Gateways: concepts/gateways.md

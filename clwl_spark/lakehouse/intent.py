@@ -158,8 +158,8 @@ def _describe(
     """Yield a sentence for each difference that a file makes. `others` stay as they are."""
     earlier = [*filter(None, (old, *replaced))]
     if not earlier:
-        windows = f" and {counted(len(new.windows), 'maintenance window')}" if new.windows else ""
-        done = f"stored {counted(len(new.assertions), 'assertion')}{windows}"
+        parts = ((new.assertions, "assertion"), (new.windows, "maintenance window"))
+        done = "stored " + " and ".join(counted(len(rows), noun) for rows, noun in parts if rows)
         sentence = f"{new.name}: {done if new.terms else 'there is nothing to withdraw'}."
         if others:
             names = first_names([other.name for other in others])

@@ -426,6 +426,7 @@ def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextP
             days = (f"--since={dates[0]}", f"--until={dates[-1] + timedelta(days=1)}")
             command = context.command_line("what-if", "--method=history", *days, "--change=MQSC")
             yield f"To test a fix: {command}"
+    yield from text.breach_key_lines(verdict)
     yield from _failure_parts(context, result)
     yield from ("", Listing(("step", "result"), [*_step_rows(result)]))
     for validation in result.validations:
@@ -500,9 +501,12 @@ def notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
         yield from ingest.problem_notes(result.ingest.to_json())
         # `ingest` takes every name for a queue manager's, and cannot know that it is a queue's.
         yield from (note for note in result.ingest.notes if not note.startswith("--accept "))
-    for value in result.unused_names[:SHOWN_CAUSES]:
+    # The key of a breach that is certain also accepts the unproven one, whose key is longer.
+    accepted = [finding.key for finding in result.period_verdict.findings if finding.is_accepted]
+    unused = [x for x in result.unused_names if not any(key.startswith(x) for key in accepted)]
+    for value in unused[:SHOWN_CAUSES]:
         yield f"--accept {value} has matched no failure or queue manager. Correct or remove it"
-    if others := result.unused_names[SHOWN_CAUSES:]:
+    if others := unused[SHOWN_CAUSES:]:
         yield f"other values of --accept that have matched nothing: {len(others):,}"
     if result.load:  # Late puts are restated by now, and known files are normal here.
         links = replace(result.load.summary.links, merged=0)

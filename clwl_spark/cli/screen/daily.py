@@ -80,6 +80,17 @@ def episode_lines(verdict: PeriodVerdict) -> Iterator[Text]:
     yield from _effect_lines(others, indent="")
 
 
+def breach_key_lines(verdict: PeriodVerdict) -> Iterator[str]:
+    """Yield the option that accepts each breach of an assertion which fails the job."""
+    breaches = (each for each in verdict.findings if each.kind == FindingKind.ASSERTION)
+    keys = list(dict.fromkeys(each.key for each in breaches if each.verdict != Verdict.OK))
+    if keys:
+        yield "To accept a breach that you know of, add its option:"
+    yield from (f"  --accept {key}" for key in keys[:SHOWN_CAUSES])
+    if keys[SHOWN_CAUSES:]:
+        yield f"--json has the keys of all {len(keys):,} breaches."
+
+
 def _effect_lines(findings: Sequence[PeriodFinding], indent: str) -> Iterator[Text]:
     for finding in findings[:_SHOWN_FINDINGS]:
         text = finding.text

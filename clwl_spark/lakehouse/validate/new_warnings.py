@@ -100,7 +100,8 @@ def _new_rows(
         for report in reports
         if report.scope in earlier and earlier[report.scope] != report.validation_id
         for result in report.having(GateVerdict.FAILED, Severity.WARN)
-        if not result.compares and result.gate not in _SHOWN_WITH_THE_VERDICT
+        # An assertion's findings are shown every night.
+        if not (result.compares or result.found.findings or result.gate in _SHOWN_WITH_THE_VERDICT)
     ]
     if not warnings:
         return

@@ -12,6 +12,7 @@ import shutil
 
 import pandas as pd
 import pytest
+from cli.readme_commands import ROOT, difference, exit_code_of, steps_of, words_of
 
 import clwl_spark as cw
 from clwl_spark.cli import main
@@ -97,6 +98,11 @@ def stored(lake):
     return sorted(map(tuple, lake.sql("SELECT intent, fact FROM assertions").collect()))
 
 
+def verdicts_of(lake, day):
+    rows = lake.sql("SELECT put_date, feed, verdict FROM verdicts").collect()
+    return {row.feed: row.verdict for row in rows if str(row.put_date) == day}
+
+
 def harm_of(result):
     gates = result.value.validate_outcomes.results
     return [x for gate in gates for x in gate.found.findings if x.severity == "harm"]
@@ -109,6 +115,7 @@ def test_another_feed_keeps_the_intent_and_fails_only_if_its_puts_take_part(firs
     assert not apart.failed
     assert [finding.feed for finding in harm_of(apart)] == ["pay"]
     assert stored(lake) == [("intent.yml", LIMIT), ("intent.yml", IN_A_FAILURE)]
+    assert verdicts_of(lake, DAY) == {"pay": "harm", "statements": "ok"}
     assert lake.sweep("queue-managers").attrs["verdict"] == "harm"
 
     refunds = puts(DAY, per_hour=2).assign(put_time=lambda x: x.put_time + pd.Timedelta("5s"))
@@ -123,13 +130,16 @@ def test_an_old_day_stays_red_until_its_key_is_accepted_and_a_warning_fails_noth
         healthy = configured.daily(period=NEXT)
     assert not healthy.failed
     assert not healthy.to_json()["intent_changes"]
-    assert "LDN2 gets 60 messages" in json.dumps(healthy.to_json())
+    assert "LDN2 gets 60 messages" in str(healthy)
 
     again = lake.daily(records=puts(DAY), feed="pay", period=DAY)
     (finding,) = harm_of(again)
     assert again.failed
     assert re.fullmatch(r"load:[\w.-]+", finding.key)
+    assert f"--accept {finding.key}" in str(again)
     assert not lake.daily(records=puts(DAY), feed="pay", period=DAY, accept=finding.key).failed
+    lake.daily(records=puts(DAY, "STMT.IN", 2), feed="statements", period=DAY)
+    assert verdicts_of(lake, DAY) == {"pay": "ok", "statements": "ok"}
 
 
 @pytest.mark.slow
@@ -198,6 +208,28 @@ def test_an_upgrade_carries_over_the_assertions_of_the_last_job_once(lake):
         carry_over(Upgrade(context))
     assert stored(lake) == [("carried-over", LIMIT), ("carried-over", IN_A_FAILURE)]
     assert [each.feed for each in stored_intents(context.lake)] == ["pay"]
+
+
+@pytest.mark.spark
+@pytest.mark.slow
+def test_the_guides_month_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("COLUMNS", "400")
+    spark.sql(f"CREATE SCHEMA month LOCATION '{tmp_path}/schema'")
+    place = f'catalog = "spark_catalog.month"\ncheckpoints = "{tmp_path}/checkpoints"'
+    names = {}
+    for step in steps_of((ROOT / "docs/how-to/intent.md").read_text(encoding="utf-8")):
+        if step.kind == "file":
+            (tmp_path / step.path).write_text(step.what.replace('lake = "build/month-lake"', place))
+        elif step.kind == "python":
+            exec(step.what, names)  # noqa: S102
+        else:
+            code = main(words_of(step.what))
+            printed = capsys.readouterr()
+            assert code == exit_code_of(step), printed
+            assert not difference(step.shown, printed.out)
+    with cw.lake(config="pay.toml", spark=spark) as lake:
+        assert lake.sql("SELECT * FROM assertions").count() == 5
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import did_you_mean
 from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.findings.gates import read_gate_findings
+from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.runs.runs import finished_runs
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS
 from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateResult, Severity
@@ -255,6 +257,23 @@ class AssertionGates:
         accepted = replace(finding, is_accepted=True)
         return owned._replace(breach=replace(owned.breach, finding=accepted))
 
+    def _copy_for(self, feed: str | None, owned: _Owned) -> PeriodFinding:
+        """Return a feed's copy of a finding. What another feed has accepted is up to its jobs."""
+        finding = replace(owned.breach.finding, feed=feed)
+        if feed is None or (owned.is_own and self.feed in ("", feed)):
+            return finding
+        is_accepted = any(
+            (earlier.key, earlier.feed) == (finding.key, feed)
+            and earlier.span.overlaps(finding.span)
+            for earlier in self._accepted_earlier
+        )
+        return replace(finding, is_accepted=is_accepted)
+
+    @cached_property
+    def _accepted_earlier(self) -> list[PeriodFinding]:
+        stored = read_gate_findings(self.context.lake)
+        return [each.finding for each in stored if each.finding.is_accepted]
+
     def _as_gate(self, assertion: Assertion, breaches: Sequence[_Owned]) -> GateResult:
         own = [
             each.breach for each in breaches if each.is_own and each.breach.verdict != Verdict.OK
@@ -265,9 +284,7 @@ class AssertionGates:
         found = GateFinding(
             len(rows),
             tuple(rows[:KEPT_ROWS]),
-            findings=tuple(
-                replace(each.breach.finding, feed=feed) for each in breaches for feed in each.feeds
-            ),
+            findings=tuple(self._copy_for(feed, each) for each in breaches for feed in each.feeds),
         )
         remedy = own[0].finding.fix if own else _REMEDY
         if failing:
