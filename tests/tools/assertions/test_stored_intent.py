@@ -214,7 +214,7 @@ def test_an_upgrade_carries_over_the_assertions_of_the_last_job_once(lake):
 @pytest.mark.slow
 def test_the_guides_month_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("COLUMNS", "400")
+    monkeypatch.setenv("COLUMNS", "130")
     spark.sql(f"CREATE SCHEMA month LOCATION '{tmp_path}/schema'")
     place = f'catalog = "spark_catalog.month"\ncheckpoints = "{tmp_path}/checkpoints"'
     names = {}
