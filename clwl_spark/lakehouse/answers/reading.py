@@ -127,7 +127,8 @@ def with_earlier_paths(final: FinalCounts) -> FinalCounts:
 
 
 def _unusable_times(lake: Lake, *, is_current: bool) -> TimeRanges:
-    if not lake.is_stored or lake.leaves_out_puts:
+    # A stored lake without a record has only results that other programs have written.
+    if not lake.is_stored or lake.leaves_out_puts or not PublishedDays.read(lake).number:
         return ALWAYS
     if not is_current:
         return NEVER

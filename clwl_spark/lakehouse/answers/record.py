@@ -40,7 +40,7 @@ class PublishedDays:
         pending: the put times whose counts or waits have changed since.
         inputs: the values of `input_digests` from which the days were derived.
         versions: those of the published tables; empty while they are being written.
-        number: counts the changes of the record; 0 = nothing has been published yet.
+        number: counts the changes of the record; 0 = the lake has none yet.
     """
 
     days: Mapping[date, str]
@@ -87,6 +87,13 @@ class PublishedDays:
             for table, old in self.versions.items()
             if table in now and _has_other_rows(lake, table, old, now[table])
         ]
+
+
+def open_record(lake: Lake) -> None:
+    """Give a lake its record before its first run, so that readers wait for the whole result."""
+    record = PublishedDays.read(lake)
+    if not record.number:
+        record.write(lake)
 
 
 def _has_other_rows(lake: Lake, table: str, old: Version, now: Version) -> bool:

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 import structlog
 
 from clwl_spark.errors import EngineError, LakeBusyError, LakeStateError
+from clwl_spark.lakehouse.answers.record import open_record
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.derived import (
     apply_events,
@@ -159,6 +160,7 @@ def _route(
     lake = context.lake
     # A load that replaces puts must not get between the look at the lake and the run.
     with exclusively(lake):
+        open_record(lake)
         # Puts that are older than the first capture get a copy of it as their snapshot.
         is_served = serve_earlier_puts(lake)
         if is_daily:
