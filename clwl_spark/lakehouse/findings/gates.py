@@ -7,9 +7,11 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 
 from clwl_spark.lakehouse.findings.feed_days import times_of_spans
+from clwl_spark.lakehouse.findings.marks import mark_due
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import GATE_FINDINGS
@@ -54,11 +56,17 @@ def read_gate_findings(lake: Lake) -> list[StoredFinding]:
 def write_gate_findings(lake: Lake, stored: Iterable[StoredFinding]) -> None:
     """Replace all rows. A warning that every snapshot has stays one row."""
     alike = group_by(stored, lambda each: each._replace(finding=each.finding.during(ALL_TIME)))
-    rows = [
-        {**dict(zip(_ORIGIN, joined, strict=False)), **joined.finding.to_row()}
+    joined = [
+        whole
         for example, parts in alike.items()
-        for joined in example.during(times_of_spans(part.finding.span for part in parts))
+        for whole in example.during(times_of_spans(part.finding.span for part in parts))
     ]
+    # Until a new failure is published, readers must not trust the verdicts of its time.
+    failures = {each.finding for each in joined if each.finding.verdict != Verdict.OK}
+    new = failures.difference(each.finding for each in read_gate_findings(lake))
+    mark_due(lake, times_of_spans(finding.span for finding in new))
+
+    rows = [{**dict(zip(_ORIGIN, each, strict=False)), **each.finding.to_row()} for each in joined]
     table = pa.Table.from_pylist(rows, lake.arrow_schema(GATE_FINDINGS.name))
     lake.overwrite(GATE_FINDINGS.name, table)
 

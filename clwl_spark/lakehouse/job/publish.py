@@ -64,12 +64,12 @@ def publish_job(
 
     # A repeated job routes nothing, but it can have other options.
     moments = (TimeSpan.including(change.at, change.at) for change in result.choice_changes)
-    marks.mark_due(lake, own | times_of_spans(moments))
+    delivery = FeedPeriod.of_load(changes.delivery)
+    marks.mark_due(lake, own | times_of_spans(moments) | (delivery.times if delivery else NEVER))
     found = None
     if judged.times and judged.left_out is None:
         doubts = map(finding_of_doubt, summary.period_doubts)
         found = summary.found._replace(findings=[*summary.found.findings, *doubts])
-    delivery = FeedPeriod.of_load(changes.delivery)
     feed = delivery.feed if delivery else None
     publish_verdicts(
         context, JobFindings(feed, judged.span, found, result.choice_changes), PATIENCE

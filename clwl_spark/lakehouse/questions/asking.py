@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.reading import read_account
 from clwl_spark.lakehouse.summary.stored import doubts_frame
+from clwl_spark.lakehouse.verdicts.reading import read_doubts
 from clwl_spark.lakehouse.views.definitions import View, required_tables
 from clwl_spark.lakehouse.views.frames import view_frame
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
@@ -93,8 +94,7 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         uses_counts: read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
         for uses_counts in {question.uses_counts for question in questions}
     }
-    # The stored counts are reused to find the doubts. `counts=False` reads nothing but the doubts.
-    doubts = read_account(Inquiry(context, known_counts=sources.get(True)), counts=False).doubts
+    doubts = read_doubts(context)
     results = {}
     context.progress("questions", 0, len(questions))
     for uses_counts, source in sources.items():

@@ -89,7 +89,7 @@ def write_days(lake: Lake, days: Mapping[date, Day], before: Published) -> dict[
         rows = [row for day in changed for row in by_day.get(day, ())]
         if rows or not before.digests.keys().isdisjoint(changed):
             new = pa.Table.from_pylist(rows, lake.declared_schema(table.name))
-            lake.replace(table.name, new, PUT_DATE, map(str, changed))
+            lake.replace_days(table.name, new, changed)
             lake.backend.compact_small_files(table.name)
     return digests
 

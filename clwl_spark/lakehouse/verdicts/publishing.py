@@ -26,8 +26,9 @@ from clwl_spark.lakehouse.findings.feed_days import (
 from clwl_spark.lakehouse.findings.gates import expire_gate_findings, read_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.runs.lock import exclusively
-from clwl_spark.lakehouse.runs.runs import is_running
+from clwl_spark.lakehouse.runs.runs import is_running, newest_run
 from clwl_spark.lakehouse.runs.staleness import expired_before, recorded_changes
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
@@ -47,8 +48,10 @@ from clwl_spark.lakehouse.verdicts.standing import (
 )
 from clwl_spark.rows import group_by
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import MESSAGES
+from clwl_spark.tables import LOADS, MESSAGES
+from clwl_spark.tables import columns as c
 from clwl_spark.tables.findings import FindingKind
+from clwl_spark.tables.loading import FIRST_RECORD, LAST_RECORD
 from clwl_spark.tables.runs import ChangeKind
 from clwl_spark.tables.timestamps import to_epoch_micros
 from clwl_spark.time_options import TimeSpan
@@ -88,7 +91,7 @@ def publish_verdicts(context: Context, job: JobFindings | None = None, patience:
         stored = read_published(lake)
         backlog = list(unrouted_messages(Inquiry(context)))
         marks.mark_days_due(lake, [*stored.damaged, *_days_with_unrouted(stored.days)])
-        marks.mark_due(lake, times_of_spans(doubt.span for doubt in backlog if doubt.span))
+        marks.mark_due(lake, _times_of_unrouted(lake, backlog))
         days = {day: _without_standing(rows) for day, rows in stored.days.items()}
 
         # Half of a run's results would show false harm, so its days keep their old findings.
@@ -99,6 +102,20 @@ def publish_verdicts(context: Context, job: JobFindings | None = None, patience:
                 days = _with_derived(context, days, due.times, job, has_backlog=bool(backlog))
         digests = write_days(lake, _with_standing(context, days, backlog), stored)
         marks.mark_published(lake, due, digests)
+
+
+def _times_of_unrouted(lake: Lake, backlog: Sequence[Doubt]) -> TimeRanges:
+    """Return the put times in which to look for the messages that are left to route."""
+    if all(doubt.span for doubt in backlog):
+        return times_of_spans(doubt.span for doubt in backlog)
+    # Some are late. Unless another program has added them, they are in the newest loads.
+    last_run = newest_run(lake)
+    return times_of_spans(
+        TimeSpan.including(load[FIRST_RECORD], load[LAST_RECORD])
+        for load in lake.in_memory(LOADS.name, c.TABLE, [MESSAGES.name]).to_pylist()
+        if load[FIRST_RECORD] and load[c.LOADED_AT]
+        if last_run is None or load[c.LOADED_AT] > last_run["started_at"]
+    )
 
 
 def _days_with_unrouted(days: Mapping[date, Day]) -> Iterator[date]:

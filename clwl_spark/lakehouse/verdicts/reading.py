@@ -83,6 +83,13 @@ def read_verdict(context: Context, feed: str | None = None) -> PeriodVerdict:
     return PeriodVerdict(counts, days=rows, zone=context.zone).with_findings(findings)
 
 
+def read_doubts(context: Context) -> list[Doubt]:
+    """Return the doubts about a context's period, the most urgent first."""
+    if not marks.has_published(context.lake):  # Then the rest of a verdict need not be derived.
+        return find_doubts(Inquiry(context))
+    return read_verdict(context).doubts
+
+
 def _derive_part(context: Context, day: date, stored: Day, feed: str) -> MessageFindings:
     """Derive the findings about those puts of a day and feed that are in the period."""
     lake = context.lake.during(span_of_day(day, context.zone))

@@ -208,7 +208,7 @@ def test_a_gates_finding_stays_until_that_gate_runs_again(lake):
     records = (puts(THURSDAY), puts(THURSDAY, "AUDIT", 3))
     assert job(lake, THURSDAY, *records).verdict == verdicts(lake)[THURSDAY] == "unknown"
 
-    Path("ours.yml").write_text(NO_AUDITS.replace("'AUDIT'", "'OTHER'"))
+    Path("ours.yml").write_text(NO_AUDITS.replace("'AUDIT'", "'AUDIT' AND put_seq < 0"))
     assert job(lake, THURSDAY, *records, gates="ours.yml").verdict == "ok"
     assert verdicts(lake)[THURSDAY] == "ok"
 

@@ -29,7 +29,6 @@ from clwl_spark.lakehouse.validate.results import (
     GateFinding,
     GateResult,
     GateScope,
-    GateVerdict,
     Severity,
     ValidationReport,
 )
@@ -64,11 +63,16 @@ def recover_gate_findings(upgrade: Upgrade) -> None:
     }
     with lake.deferring_commits():
         write_gate_findings(lake, [])
-        has_failures = False
+        failed: set[str] = set()
+        follows_failure = False
         for report in reports:
-            # A validation without failures can only replace earlier ones.
-            has_failures |= any(result.verdict != GateVerdict.PASSED for result in report.results)
-            if not has_failures:
+            # A validation that passes matters only if it replaces or ends an earlier failure.
+            has_failed = report.failed or bool(report.broken)
+            failed.update([report.subject] if has_failed else [])
+            is_needed = report.subject in failed or follows_failure
+            if report.scope == GateScope.TOPOLOGY:
+                follows_failure = has_failed
+            if not is_needed:
                 continue
             position = bisect_left(job_times, report.judged_at)
             if report.scope == GateScope.TOPOLOGY:
