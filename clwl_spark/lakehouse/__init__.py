@@ -8,6 +8,7 @@ Each step has a folder:
     route      routes the new messages, exactly once; `backlogs` follows those that wait
     restate    routes past messages again, after late or removed input
     summary    sums up a period, and finds the doubts about it
+    verdicts   publishes each day's `findings` and its verdict, and reads those of any period
 
 `job` connects the outline with those folders, and has the job's settings and result. `derived`
 lists what the steps derive from the input, and refreshes it in order.

@@ -9,10 +9,11 @@ themselves: each calls the folder of its step, and then refreshes what depends o
     load               load
     route              route
     restate            restate
-    summary            summary, judged_puts, failures
+    summary            summary, judged_puts
     validate outcomes  outcome_gates
+    publish            publish, which also takes the job's verdict from the findings
     report             report
 
-`verdict` ends the job. Options and terminal text are in `cli`, which also passes in what the job
-needs of the tools: assertions and the report's page.
+Options and terminal text are in `cli`, which also passes in what the job needs of the tools:
+assertions and the report's page.
 """

@@ -173,7 +173,7 @@ def refresh_lake_doubts(context: Context) -> None:
     refs = snapshot_catalog(context.lake).refs
     newest = TimeSpan(from_epoch_micros(refs[-1].valid_from) if refs else None)
     # With `only_runs` and no runs, the inquiry covers no puts, so it erases no doubt about any.
-    inquiry = Inquiry(context.during(newest), runs=(), only_runs=True)
+    inquiry = Inquiry(context.during(newest), only_runs=True)
     store_doubts(inquiry, (), unjudged_before(inquiry, ingested=None))
 
 

@@ -4,7 +4,7 @@ from typing import Final
 
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
 from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
-from clwl_spark.lakehouse.migrations.format_12 import old_findings, published, sources
+from clwl_spark.lakehouse.migrations.format_12 import intent, old_findings, published, sources
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 
@@ -21,6 +21,7 @@ STEPS: Final = (
     sources.unstate_default_pauses,
     sources.remove_scrapes_without_channel,
     sources.count_senders,
+    intent.carry_over,
     old_findings.recover_gate_findings,
     published.publish_old_days,
     published.replace_views,
