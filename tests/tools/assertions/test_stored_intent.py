@@ -218,6 +218,7 @@ def test_the_guides_month_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch, 
     spark.sql(f"CREATE SCHEMA month LOCATION '{tmp_path}/schema'")
     place = f'catalog = "spark_catalog.month"\ncheckpoints = "{tmp_path}/checkpoints"'
     names = {}
+    wrong = []
     for step in steps_of((ROOT / "docs/how-to/intent.md").read_text(encoding="utf-8")):
         if step.kind == "file":
             (tmp_path / step.path).write_text(step.what.replace('lake = "build/month-lake"', place))
@@ -226,8 +227,9 @@ def test_the_guides_month_runs_in_a_spark_catalog(spark, tmp_path, monkeypatch, 
         else:
             code = main(words_of(step.what))
             printed = capsys.readouterr()
-            assert code == exit_code_of(step), printed
-            assert not difference(step.shown, printed.out)
+            if code != exit_code_of(step) or difference(step.shown, printed.out):
+                wrong.append(f"{step.what}\n{printed.out}\n{printed.err[-1000:]}")
+    assert not wrong, "\n".join(wrong)
     with cw.lake(config="pay.toml", spark=spark) as lake:
         assert lake.sql("SELECT * FROM assertions").count() == 5
 
