@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from clwl_spark.lakehouse.runs.run_record import RunSummary
     from clwl_spark.lakehouse.validate.results import ValidationReport
     from clwl_spark.tools.explain.explain import Explanation
-    from clwl_spark.tools.report.traffic import WholePaths
+    from clwl_spark.tools.report.traffic import PeriodTraffic
 
 _LAKE: Final = "clwl-demo"
 _STORY_FOLDER: Final = Path("clwl-tutorial")
@@ -73,7 +73,7 @@ class DemoResult:
     night: ValidationReport | None
     report: Location | None
     seconds: float
-    traffic: WholePaths | None = None
+    traffic: PeriodTraffic | None = None
 
     @property
     def night_errors(self) -> ValidationReport | None:
@@ -126,16 +126,19 @@ def run(context: Context, options: DemoOptions) -> DemoResult:
 
 
 def show(context: Context, options: DemoOptions, result: DemoResult) -> TextParts:
-    from clwl_spark.lakehouse.summary.model import Account
+    from clwl_spark.lakehouse.summary.doubt import DoubtKind
     from clwl_spark.tools.demo import demo
     from clwl_spark.tools.demo.screen import put_parts, review_parts, traffic_parts
-    from clwl_spark.tools.report.traffic import whole_path_traffic
+    from clwl_spark.tools.report.traffic import period_traffic
     from clwl_spark.tools.review.inputs import review_snapshots
 
-    traffic = result.traffic or whole_path_traffic(context)
+    traffic = result.traffic or period_traffic(context)
     # The sample's rejected puts are deliberate, so the demo counts them without advice on a repair.
-    counted = replace(traffic, history=replace(traffic.history, account=Account()))
-    is_same = counted.assessment.verdict == traffic.assessment.verdict
+    findings = [
+        each for each in traffic.verdict.findings if each.subject != DoubtKind.REJECTED_PUTS
+    ]
+    counted = replace(traffic, verdict=replace(traffic.verdict, findings=findings))
+    is_same = counted.verdict.verdict == traffic.verdict.verdict
     yield from traffic_parts((counted if is_same else traffic).to_json())
     yield from put_parts(result.explain)
     review = review_snapshots(context, demo.SNAPSHOT, demo.NIGHT)

@@ -13,7 +13,6 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.covered_period import covered_period
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
-from clwl_spark.lakehouse.summary.reading import FINDERS, read_account
 from clwl_spark.routing.paths.findings import Depth, Finding, Impact, as_sentence
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -23,6 +22,7 @@ from clwl_spark.tables.timestamps import DAY, from_epoch_micros, optional_dateti
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.diagnose.sources import Estate
+from clwl_spark.tools.shared.published_findings import findings_during
 
 
 def with_account(
@@ -41,16 +41,13 @@ def with_account(
     if periods is None:
         return diagnosis
     evidence_period, last_day = periods
-    # Unrouted puts are no reason for doubt here, because a diagnosis follows them itself.
-    kinds = FINDERS.keys() - {DoubtKind.NOT_ROUTED}
-    account = read_account(Inquiry(context.during(evidence_period)), kinds, counts=False)
 
     findings = list(diagnosis.findings)
     doubts = []
     failed_in_files = {(failure.put.qmgr, failure.put.object_name) for failure in estate.failures}
     # The doubt about bind options is based on routed messages, so it says nothing about others.
     has_only_routed_puts = history.is_all_routed and not estate.has_traffic
-    for doubt in account.doubts:
+    for doubt in findings_during(context, evidence_period).doubts:
         is_current = doubt.span.overlaps(last_day)
         if doubt.kind == DoubtKind.ASSUMED_BINDING:
             if has_only_routed_puts:
@@ -58,7 +55,8 @@ def with_account(
         elif doubt.kind == DoubtKind.RECORDED_FAILURES:
             if (doubt.qmgr, doubt.subject) not in failed_in_files:
                 findings.append(_as_finding(doubt, is_current=is_current))
-        elif is_current:
+        # Unrouted puts are no reason for doubt here, because a diagnosis follows them itself.
+        elif is_current and doubt.kind != DoubtKind.NOT_ROUTED:
             doubts.append(doubt)
 
     if has_records(context.lake):

@@ -44,7 +44,7 @@ from clwl_spark.tools.explorer.flows import (
 from clwl_spark.tools.explorer.routed import chart_hosts, list_messages
 from clwl_spark.tools.explorer.schemas import responses
 from clwl_spark.tools.explorer.search import explain_code, search
-from clwl_spark.tools.report.traffic import whole_path_traffic
+from clwl_spark.tools.report.traffic import period_traffic
 from clwl_spark.tools.review.inputs import review_snapshots, review_text
 from clwl_spark.tools.trace import command as trace
 from clwl_spark.tools.what_if import command as what_if
@@ -466,7 +466,7 @@ async def get_diff_review(app: _App, query: Annotated[queries.SnapshotPair, Quer
 @router.get("/traffic", responses=responses("traffic"))
 async def get_traffic(app: _App, query: Annotated[queries.Period, Query()]) -> Response:
     """Summarise the routed messages: how they end, over time, by put and by failure."""
-    return await app.during(query).answer(whole_path_traffic)
+    return await app.during(query).answer(period_traffic)
 
 
 @router.get("/traffic/flows", responses=responses("traffic/flows"))

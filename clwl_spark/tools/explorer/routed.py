@@ -25,7 +25,7 @@ from clwl_spark.lakehouse.counts.dispositions import CompletedHops, complete_hop
 from clwl_spark.lakehouse.counts.held import has_held, held_counts
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
+from clwl_spark.lakehouse.verdicts.reading import VERDICT_TABLES
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.routing.links.legs import CUT_OFF_CAUSES
@@ -264,9 +264,7 @@ def _sums(rows: Sequence[Row], flows: Sequence[RoutedFlow], columns: Sequence[st
 def chart_hosts(context: Context, name: str) -> HostCharts:
     """Chart a queue's arrivals per host, or without a name those of the period's main queues."""
     names = [name] if name else main_queues(period_history(context).routed.flows)
-    return context.cached(
-        ("charts", *names), ACCOUNT_TABLES, lambda: read_charts(context.lake, names)
-    )
+    return context.cached(("charts", *names), VERDICT_TABLES, lambda: read_charts(context, names))
 
 
 @dataclass(frozen=True)

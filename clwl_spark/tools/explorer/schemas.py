@@ -11,6 +11,7 @@ from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.findings import Impact
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import without_keys
+from clwl_spark.tables.findings import FindingSeverity
 from clwl_spark.tools.report.causes import GROUPS
 from clwl_spark.tools.report.estate import STATES
 from clwl_spark.tools.shared.mqsc.findings import Kind
@@ -390,6 +391,15 @@ _DOCUMENTS: Final[dict[str, _Shape]] = {
         "dispositions": [{"disposition": {*Disposition}, "messages": float}],
         "dispositions_expected": bool,
         "progress": _all(float, "arrived arrived_late waiting failed longest_delay_seconds?"),
+        "episodes": [
+            {
+                **_all(str, "key since? until? text cause fix"),
+                "severity": {*FindingSeverity},
+                "verdict": {*Verdict},
+                "findings": [_all(str, "key kind severity subject text") | {"is_accepted": bool}],
+            }
+        ],
+        "days": [_all(str, "put_date feed headline") | {"verdict": {*Verdict}, "messages": float}],
         "now": _VERDICT,
         "doubts": [_DOUBT],
         "diagnosis?": _DIAGNOSIS,

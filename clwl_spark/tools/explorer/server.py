@@ -28,7 +28,7 @@ from clwl_spark.tools.explorer.flows import draw_flows
 from clwl_spark.tools.explorer.guard import MOST_URL_BYTES, Access, Guard, error_response
 from clwl_spark.tools.explorer.objects import estate_map, snapshot_inventory
 from clwl_spark.tools.report.lake_paths import snapshot_paths
-from clwl_spark.tools.report.traffic import whole_path_traffic
+from clwl_spark.tools.report.traffic import period_traffic
 from clwl_spark.tools.what_if import command as what_if
 from clwl_spark.version import __version__
 
@@ -95,7 +95,7 @@ def _warm_up(context: Context) -> None:
         recorded = recorded_puts(context, paths)
         # The estimated flows are drawn in advance only for a lake with messages that are not
         # routed.
-        if not whole_path_traffic(context).history.routed.outcomes and recorded:
+        if not period_traffic(context).history.routed.outcomes and recorded:
             draw_flows(context)
         paths.explore(recorded)
         # The answers are discarded, so any queue manager and queue will do.

@@ -61,13 +61,15 @@ class IncidentOptions(Options):
 
 def run(context: Context, options: IncidentOptions) -> Incident:
     """Return why a queue's messages changed route in a period, which are stuck, and what to do."""
-    from clwl_spark.lakehouse.summary.inquiry import Inquiry
-    from clwl_spark.lakehouse.summary.reading import read_account
+    from clwl_spark.lakehouse.summary.doubt import assess
+    from clwl_spark.routing.paths.verdicts import Verdict
+    from clwl_spark.tables.findings import FindingKind
     from clwl_spark.tables.timestamps import from_epoch_micros, optional_datetime
     from clwl_spark.time_options import TimeSpan
     from clwl_spark.tools.incident.evidence import PutFilter
     from clwl_spark.tools.incident.incident import investigate_incident, resolve_question
     from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
+    from clwl_spark.tools.shared.published_findings import findings_during
 
     puts = PutFilter(options.object_name, options.qmgr, options.object_type)
     question = resolve_question(context.lake, puts, options.since, options.until)
@@ -75,12 +77,18 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     # Without --until, the incident ends at the last routed put, but later ones may be missing.
     until = optional_datetime(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)
-    account = read_account(Inquiry(context.during(period)), counts=False)
+    published = findings_during(context, period)
+    breaches = [
+        f"an assertion did not pass in this period: {finding.text}"
+        for finding in published.findings
+        if finding.kind == FindingKind.ASSERTION and finding.verdict != Verdict.OK
+    ]
     latest = LatestSnapshot.of(context, unless=found.after)
     return replace(
         found,
-        assessment=account.qualify(found.assessment),
-        doubts=account.doubts,
+        assessment=assess(found.assessment, published.doubts),
+        doubts=published.doubts,
+        warnings=[*breaches, *found.warnings],
         causes=latest.current_findings(found.causes),
         advice=list(dict.fromkeys(map(latest.current_fix, found.advice))),
         fix_check=latest.current_check(found.fix_check),

@@ -11,11 +11,13 @@ from datetime import timedelta
 from typing import Final
 
 from clwl_spark.lakehouse.counts.covered_period import covered_period
+from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.rows import Row, json_list
 from clwl_spark.tables import OUTCOMES
+from clwl_spark.tools.assertions.intent import declared_standbys
 from clwl_spark.tools.report.buckets import bucket_width
 from clwl_spark.tools.report.endings import RoutedFlow
 from clwl_spark.tools.report.host_chart.drawing import draw_history
@@ -55,11 +57,12 @@ def _chart_json(history: QueueHistory) -> Row:
     }
 
 
-def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
+def read_charts(lake: Lake, names: Sequence[str], findings: Sequence[PeriodFinding]) -> HostCharts:
     """Return the charts of the most eventful of some queues, over a lake's period.
 
     `names` are the queues to compare. A queue is eventful if some of its messages moved to another
     host, waited or failed. If none is, only the first queue with messages gets a chart.
+    `findings` are those of the period.
     """
     # Without names or routed puts, there is nothing to draw.
     period = covered_period(lake) if names and lake.exists(OUTCOMES.name) else None
@@ -71,7 +74,10 @@ def read_charts(lake: Lake, names: Sequence[str]) -> HostCharts:
     # gateway explain a gap in its arrivals. A queue without messages has the history None.
     shares = read_host_shares(lake, names, width=width, with_approach=True)
     length = timedelta(microseconds=width)
-    histories = (summarize_queue(name, shares, length, lake_zone(lake)) for name in names)
+    standbys = declared_standbys(lake)
+    histories = (
+        summarize_queue(name, shares, length, lake_zone(lake), findings, standbys) for name in names
+    )
     # A history's `size` is its number of messages that moved, waited or failed.
     ranked = sorted(filter(None, histories), key=lambda history: -history.size)
     eventful = [history for history in ranked if history.size] or ranked[:1]

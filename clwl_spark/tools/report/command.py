@@ -60,24 +60,25 @@ def run(context: Context, options: ReportOptions) -> ReportResult:
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:
     from clwl_spark.cli.screen.verdicts import verdict_lines
-    from clwl_spark.tools.report.write import cause_lines, totals_text
+    from clwl_spark.tools.report.write import episode_lines, present_lines, totals_text
 
     history = result.traffic.history
-    yield from verdict_lines(result.traffic.now)
+    yield from verdict_lines(result.traffic.verdict.assessment)
     yield history.routed.period.text
+    yield from episode_lines(result.traffic.verdict, _SHOWN_CAUSES)
     yield totals_text(result.traffic)
     if basis := history.routed.basis:
         yield basis.text
-    yield from cause_lines(history, _SHOWN_CAUSES)
+    yield from present_lines(history, _SHOWN_CAUSES)
     yield f"Report: {result.file}"
 
 
 def main(common: Common, options: ReportOptions) -> int:
     """Write an HTML report on the routed messages: the verdict, its causes and a map of the flows.
 
-    The report shows arrivals and failures over time, what is broken now and what was repaired.
-    It also shows each host's peak hour while each queue manager is down. It is one file that works
-    offline and can be printed.
+    The report begins with what went wrong in the period, when and why. It then shows arrivals and
+    failures over time, what is broken now, and each host's peak hour while each queue manager is
+    down. It is one file that works offline and can be printed.
 
     [bold]Examples[/bold]
 

@@ -1,4 +1,4 @@
-"""The first page of the report and the explorer: what happened, and what is broken now.
+"""The routed messages of a period, their causes, and what is broken now.
 
 `present` is None if the lake has no valid snapshot.
 """
@@ -12,13 +12,9 @@ from typing import Final
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.covered_period import covered_period
-from clwl_spark.lakehouse.counts.dispositions import describe_undelivered, format_amount
 from clwl_spark.lakehouse.coverage.periods import SourcePeriod
-from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, assess
-from clwl_spark.lakehouse.summary.guesses import count_guessed_harm
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
-from clwl_spark.lakehouse.summary.model import Account
-from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES, read_account
+from clwl_spark.lakehouse.verdicts.reading import VERDICT_TABLES
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding, Impact, put_names
@@ -59,13 +55,7 @@ class History:
     routed: RoutedEndings = field(default_factory=RoutedEndings)
     present: Present | None = None
     causes: Sequence[ListedCause] = ()
-    account: Account = field(default_factory=Account)
     coverage: Sequence[SourcePeriod] = ()
-
-    @property
-    def doubts(self) -> Sequence[Doubt]:
-        """The reasons to distrust the period's counts, the most urgent first."""
-        return self.account.doubts
 
     @property
     def not_arrived(self) -> float:
@@ -79,70 +69,35 @@ class History:
         """The number of the period's routed messages. Each subscriber's copy counts."""
         return round(sum(flow.messages for flow in self.routed.flows), 6)
 
-    def now(self, overall: Assessment) -> Assessment:
-        """Return the verdict on whether messages would arrive now, under the latest snapshot.
+    @property
+    def now(self) -> Assessment:
+        """Whether messages would arrive under the latest snapshot, whatever they did earlier.
 
-        `overall` is the verdict on the period's messages, and usually holds for the present too. It
-        is replaced in two cases: a fault of the period may have been repaired since, or the latest
-        snapshot has a new fault although all the period's messages arrived.
+        A cause that stops messages means harm while it is broken, and unknown until it is proven
+        repaired. Otherwise the snapshot's diagnosis decides.
         """
+        if not self.present:
+            return Assessment(Verdict.UNKNOWN, "the lake has no valid snapshot.")
+        diagnosed = self.present.diagnosis.assessment
+        lead = f"in the latest snapshot, {self.present.diagnosis.snapshot_id},"
         # A lower impact is worse, so this selects HARM and UNREAD.
         faults = [
             cause
             for cause in self.causes
             if not cause.finding.accepted and cause.finding.impact <= Impact.UNREAD
         ]
-        harms = [fault for fault in faults if fault.finding.impact == Impact.HARM]
-        may_be_repaired = any(fault.standing.status != Status.BROKEN for fault in faults)
-        has_only_new_harm = bool(harms) and not self.not_arrived
-        differs_from_period = may_be_repaired or has_only_new_harm
-        if not self.present or not differs_from_period:
-            return overall
+        if not faults:
+            return replace(diagnosed, summary=f"{lead} {diagnosed.summary}")
 
-        diagnosis = self.present.diagnosis
-        text = f"in the latest snapshot, {diagnosis.snapshot_id}, {_describe_statuses(faults)}."
-        if self.not_arrived or self.routed.counts.delays.messages:
-            text += f" {self._describe_arrivals()}"
-        return self._verdict_now(harms, diagnosis.assessment, text)
-
-    def _describe_arrivals(self) -> str:
-        counts = self.routed.counts
-        arrived = format_amount(counts.progress["arrived"])
-        total = format_amount(self.messages)
-        text = (
-            f"Predicted for the period: {arrived} of {total} messages arrived{counts.delays.clause}"
-        )
-        others = describe_undelivered(counts.progress["waiting"], counts.progress["failed"])
-        return f"{text}, {others}." if others else f"{text}."
-
-    def _verdict_now(
-        self, harms: Sequence[ListedCause], diagnosed: Assessment, text: str
-    ) -> Assessment:
-        """Return the verdict on the present, with `text` as the start of its summary.
-
-        `harms` are the causes that stop messages. One that is still broken means harm, and one that
-        is not proven repaired means unknown. If all are repaired, the verdict is `diagnosed`, which
-        is that of the latest snapshot's diagnosis. Remaining doubts can still turn ok into unknown.
-        """
-        statuses = {harm.standing.status for harm in harms}
+        text = f"{lead} {_describe_statuses(faults)}."
+        statuses = {each.standing.status for each in faults if each.finding.impact == Impact.HARM}
         if Status.BROKEN in statuses:
             return Assessment(Verdict.HARM, text)
         if Status.UNPROVEN in statuses:
             return Assessment(Verdict.UNKNOWN, text)
         if diagnosed.verdict != Verdict.OK:
-            return Assessment(diagnosed.verdict, f"{text} Now {diagnosed.summary}")
-        if any(cause.finding.verdict == Verdict.UNKNOWN for cause in self.causes):
-            return Assessment(Verdict.UNKNOWN, f"{text} Not all puts could be followed.")
-
-        # A day without a doubt supersedes earlier doubts, except those about rejected puts.
-        last_put = self.routed.period.last_put
-        day_before = from_epoch_micros(to_epoch_micros(last_put) - DAY) if last_put else None
-        doubts = [
-            doubt
-            for doubt in self.doubts
-            if doubt.span.overlaps(TimeSpan(day_before)) or doubt.kind == DoubtKind.REJECTED_PUTS
-        ]
-        return assess(Assessment(Verdict.OK, text, diagnosed.assumption), doubts)
+            text += f" Now {diagnosed.summary}"
+        return replace(diagnosed, summary=text)
 
     def flow_map(
         self, cause: str = "", *, estimate: bool = False, max_nodes: int = MAX_ROUTED_NODES
@@ -261,7 +216,7 @@ def routed_endings(context: Context) -> RoutedEndings:
     """Return how the period's messages ended. It is cached until the lake changes."""
     key = ("endings", context.settings.exit, context.settings.algorithm)
     return context.cached(
-        key, ACCOUNT_TABLES, lambda: read_endings(context.lake, context.rule_set())
+        key, VERDICT_TABLES, lambda: read_endings(context.lake, context.rule_set())
     )
 
 
@@ -272,11 +227,7 @@ def read_history(
 
     `owns_paths` means that the engine is not cached beyond this command.
     """
-    # The messages are already counted, so only the doubts and the accepted failures are read.
     inquiry = Inquiry(context, known_dispositions=routed.counts)
-    account = read_account(inquiry, counts=False)
-    guessed_harm = count_guessed_harm(inquiry, account.doubts)
-    account = replace(account, accepted=inquiry.accepted, guessed_harm=guessed_harm)
     coverage = [period for period in inquiry.coverage if period.span.overlaps(inquiry.span)]
     accepted = _accepted_flows(inquiry)
     present = None
@@ -288,7 +239,7 @@ def read_history(
         # its diagnosis names. All of them must be accepted.
         covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
         causes.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
-    return History(routed, present, causes, account, coverage)
+    return History(routed, present, causes, coverage)
 
 
 def _read_present(

@@ -90,6 +90,7 @@ def report_page(
 <main>
 <div id="summary">{paragraphs}<p class="muted">The map and the tables need JavaScript.</p></div>
 <div id="content"></div>
+<section id="period" aria-label="What happened" hidden></section>
 <section id="timeline" aria-label="Messages over time" hidden></section>
 <div id="stage" hidden><section id="panel" aria-label="Causes" tabindex="0"></section>
 <section id="canvas" aria-label="Map"></section></div>

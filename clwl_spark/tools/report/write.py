@@ -10,16 +10,16 @@ from typing import Final
 
 from clwl_spark.cli.screen.output_files import html_page, write_page
 from clwl_spark.errors import InputError, MissingLakeError
-from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
+from clwl_spark.lakehouse.verdicts.model import ASSUMPTION, PeriodVerdict
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.links.hops import paths_by_snapshot
-from clwl_spark.routing.paths.verdicts import Assessment
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import Row, group_by, json_list
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.spark.filesystem.locations import Location
@@ -34,7 +34,8 @@ from clwl_spark.tools.report.estate import Inventory, map_estate
 from clwl_spark.tools.report.history import History, read_history, routed_endings
 from clwl_spark.tools.report.page import conformity_section, report_page
 from clwl_spark.tools.report.repairs import Status
-from clwl_spark.tools.report.traffic import WholePaths, count_rejected, latest_snapshot
+from clwl_spark.tools.report.traffic import PeriodTraffic, count_rejected, latest_snapshot
+from clwl_spark.tools.shared.published_findings import period_verdict
 from clwl_spark.tools.what_if.grid_chart import report_grid
 
 _MAX_CAUSES: Final = 20
@@ -68,7 +69,7 @@ class ReportResult:
     """The report's file and its content. `conformity` is None if the lake has no MQ records."""
 
     file: Location
-    traffic: WholePaths
+    traffic: PeriodTraffic
     conformity: Conformity | None
     seconds: float
 
@@ -76,12 +77,9 @@ class ReportResult:
         conformity = self.conformity
         counts = ("seen", "compared", "agree")
         return {
-            **self.traffic.dispositions.to_json(),
-            **self.traffic.history_json(),
-            **self.traffic.assessment.to_json(),
+            **self.traffic.period_json(),
             "causes": json_list(self.traffic.causes),
             "report": str(self.file),
-            "outcomes": self.traffic.history.routed.outcomes,
             "conformity": None
             if conformity is None
             else {name: getattr(conformity, name) for name in counts},
@@ -92,14 +90,14 @@ class ReportResult:
 def write_report(
     context: Context,
     folder: Location,
-    _moves: Sequence[ChoiceChange] | None = None,
-    job_verdict: Assessment | None = None,
+    job_verdict: PeriodVerdict | None = None,
     *,
     sweeps: bool = False,
 ) -> ReportResult:
     """Write report.html into a folder, which is created if necessary.
 
-    With `sweeps`, the report has the load under each failure, even if no limit asks for that.
+    `job_verdict` is that of the job which writes the report. With `sweeps`, the report has the load
+    under each failure even if no declared limit asks for that.
 
     Raises:
         MissingLakeError: the lake has neither outcomes nor messages.
@@ -116,9 +114,10 @@ def write_report(
     latest = latest_snapshot(lake)
     paths = paths_by_snapshot(lake, context.rule_set())(latest) if latest else None
     history = read_history(context, routed, paths, owns_paths=True)
-    traffic = WholePaths(history, count_rejected(lake), job_verdict)
+    verdict = _no_better_than(period_verdict(context), job_verdict)
+    traffic = PeriodTraffic(verdict, history, count_rejected(lake))
     conformity = _compare_with_observed(context)
-    charts = read_charts(lake, main_queues(routed.flows))
+    charts = read_charts(lake, main_queues(routed.flows), verdict.findings)
     # The page runs the explorer's scripts. These are the answers to their requests, by path.
     documents: dict[str, Row] = {
         "lake": {"has_messages": True, "reasons": {**REASON_TEXTS}, "tiers": {**STATUS_TIERS}},
@@ -130,9 +129,9 @@ def write_report(
     if history.present:
         documents["traffic/grid"] = report_grid(context, paths, is_asked_for=sweeps).to_json()
     # These paragraphs are shown where scripts do not run.
-    lead = [traffic.now.sentence, traffic.now.assumption, warning, routed.period.text]
-    lead += [f"Doubt: {doubt.text}" for doubt in history.doubts[:_MAX_CAUSES]]
-    lead += [totals_text(traffic), *cause_lines(history, _MAX_CAUSES)]
+    lead = [verdict.assessment.sentence, verdict.assessment.assumption, routed.period.text]
+    lead += [*episode_lines(verdict, _MAX_CAUSES), totals_text(traffic), warning]
+    lead += present_lines(history, _MAX_CAUSES)
     title = f"Routing report: {Path(lake.root).name}"
     file = folder / "report.html"
     html = report_page(title, documents, [*filter(None, lead)], conformity_section(conformity))
@@ -146,6 +145,18 @@ def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
     file = folder / "report.html"
     write_page(file, html_page("Routing report", "", f"<h1>Routing report</h1>{body}"), "report")
     return file
+
+
+def _no_better_than(verdict: PeriodVerdict, of_job: PeriodVerdict | None) -> PeriodVerdict:
+    """Add a failed job's findings if the period's do not show the failure.
+
+    A job can fail on something that concerns no put of the period, such as today's snapshot.
+    """
+    worst_first = list(Verdict)
+    if of_job is None or worst_first.index(verdict.verdict) <= worst_first.index(of_job.verdict):
+        return verdict
+    failures = [finding for finding in of_job.findings if finding.verdict != Verdict.OK]
+    return verdict.with_findings(failures) if failures else of_job
 
 
 def _skipped_snapshots_warning(context: Context) -> str:
@@ -190,8 +201,23 @@ def _maps(context: Context, history: History) -> dict[str, Row]:
     return maps
 
 
-def cause_lines(history: History, most: int) -> Iterator[str]:
-    """Yield the causes as text, with a heading and at most `most` causes for each status."""
+def episode_lines(verdict: PeriodVerdict, most: int) -> Iterator[str]:
+    """Yield at most `most` episodes as text, each with the time at which it began."""
+    episodes = [each for each in verdict.episodes if each.findings[0].subject != ASSUMPTION]
+    if episodes:
+        yield "Episodes, worst first:"
+    for number, episode in enumerate(episodes[:most], 1):
+        since = episode.since and episode.since.astimezone(verdict.zone)
+        start = f"{since:%Y-%m-%d %H:%M}: " if since else ""
+        yield f"  {number}. {start}{episode.text}"
+    if episodes[most:]:
+        yield f"  and {len(episodes) - most:,} more"
+
+
+def present_lines(history: History, most: int) -> Iterator[str]:
+    """Yield the verdict on the latest snapshot, and at most `most` causes for each status."""
+    now = history.now
+    yield f"Now {now.sentence} {now.assumption}".rstrip()
     # The causes are in the order of their groups.
     for status, causes in group_by(history.causes, lambda cause: cause.group).items():
         yield _HEADINGS[status]
@@ -209,7 +235,7 @@ def _cause_text(cause: ListedCause) -> str:
     return f"{cause.finding.name}{size}: {cause.finding.summary} {advice}".rstrip()
 
 
-def totals_text(traffic: WholePaths) -> str:
+def totals_text(traffic: PeriodTraffic) -> str:
     dispositions = traffic.dispositions
     totals = ", ".join(
         f"{format_amount(messages)} {disposition.value.replace('_', ' ')}"

@@ -6,7 +6,7 @@ import { byId, fill, h } from "./dom.js";
 import { codePanel } from "./evidence.js";
 import { findingsPanel } from "./findings.js";
 import { channelPanel, objectPanel, overviewTables, qmgrPanel, useObjects } from "./objects.js";
-import { currentVerdict, periodCauses, problemsPanel, rankedCauses } from "./problems.js";
+import { periodCauses, problemsPanel, rankedCauses } from "./problems.js";
 import { causesOf, hasPeriod, hasRouted, isEstimated, routedOrEstimated } from "./routed.js";
 import { routesPanel } from "./routes.js";
 import { drawTimeline } from "./timeline.js";
@@ -39,8 +39,8 @@ function selected(now, snapshot) {
   if (now.code) return codePanel(now, snapshot);
   if (showsPeriod(now, snapshot)) {
     const traffic = use("traffic");
-    const causes = !traffic.error && loaded(traffic, (x) => [currentVerdict(x), periodCauses(x), overviewTables(inputs)]);
-    return [[h("h1", {}, "Do messages arrive now?"), causes], routedSelection(now, traffic.data)];
+    const causes = !traffic.error && loaded(traffic, (x) => [periodCauses(x), overviewTables(inputs)]);
+    return [[h("h1", {}, "The latest snapshot: do messages arrive now?"), causes], routedSelection(now, traffic.data)];
   }
   // A change has its own verdict. The diagnosis counts all traffic, so it would also contradict the effect on a period.
   const withChanges = () => [inputs.changes, overviewTables(inputs),

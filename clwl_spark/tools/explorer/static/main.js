@@ -119,7 +119,7 @@ function draw() {
   const line = page ? sweepCommand(now) || page.command : drawExplore(now, snapshot);
   const shared = new URL(href(pinned(now)), location).href;
   fill(byId("footer"), h("code", { title: line }, line), copyButton("Copy command", line), copyButton("Copy link", shared));
-  const main = byId(page ? "page" : "panel");
+  const main = answerPart();
   document.title = `${main.querySelector(":not([hidden]) > h1")?.textContent ?? "Explorer"} · clwl`;
   const answer = main.querySelector("[data-announce]")?.textContent ?? "";
   if (byId("announcer").textContent !== answer) fill(byId("announcer"), answer);
@@ -137,8 +137,10 @@ function navigated(event) {
   if (event && !document.activeElement.closest("#tray, #picker, #canvas button, #content select")) focusAnswer();
 }
 
+const answerPart = () => ["page", "period", "panel"].map(byId).find((part) => !part.hidden);
+
 function focusAnswer() {
-  (document.querySelector(".paste:not([hidden]) textarea") ?? byId(byId("page").hidden ? "panel" : "page")).focus();
+  (document.querySelector(".paste:not([hidden]) textarea") ?? answerPart()).focus();
 }
 
 function startTheme() {

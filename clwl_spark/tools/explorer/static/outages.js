@@ -51,4 +51,4 @@ function card(x) {
 }
 
 export const outageList = ({ history: { outages } }) => outages.length > 0 &&
-  section("Outages", COLUMNS, outages, firstRows("Outages", outages, 3, (shown) => h("ol.plain", {}, shown.map(card))));
+  section("Outages in the period", COLUMNS, outages, firstRows("Outages", outages, 3, (shown) => h("ol.plain", {}, shown.map(card))));

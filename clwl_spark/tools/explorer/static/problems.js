@@ -2,11 +2,10 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
-import { doubtList } from "./doubts.js";
 import { outageList } from "./outages.js";
 import { NO_SELECTION, SAVED, show, state } from "./state.js";
-import { capitalised, count, counted, percent, time } from "./text.js";
-import { column, disclosure, firstRows, labelled, link, loaded, notice, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
+import { count, counted, percent, time } from "./text.js";
+import { column, disclosure, firstRows, labelled, link, loaded, numberColumn, putColumns, qmgrLink, section, table, tag, verdict } from "./widgets.js";
 
 const IMPACTS = {
   harm: ["harm", "not arriving"], unread: ["warn", "not read"], suspected: ["unknown", "suspected"],
@@ -86,9 +85,8 @@ export const rankedCauses = (diagnosis) => [
   h("p.source", {}, diagnosis.examined.text, " ", diagnosis.scope),
 ];
 
-/** The verdict on the present. It is plain green only if nothing is open. */
-export const currentVerdict = ({ now, history, diagnosis }) => verdict(now, diagnosis?.verdict === "unknown" || history.causes.some((x) => ["broken", "unproven"].includes(x.status)),
-  (now.verdict === "harm") !== history.not_arrived > 0 && " NOW");
+/** The verdict on the latest snapshot. It is plain green only if nothing is open. */
+export const currentVerdict = ({ now, history }) => verdict(now, history.causes.some((x) => ["broken", "unproven"].includes(x.status)), " NOW");
 
 /** The causes of /api/traffic, by what the latest snapshot shows about them. */
 export const causesByStatus = ({ history }, options) => Object.entries(STATUSES).map(([status, title]) =>
@@ -97,11 +95,10 @@ export const causesByStatus = ({ history }, options) => Object.entries(STATUSES)
 export function periodCauses(traffic, most) {
   const { diagnosis } = traffic;
   return [
-    diagnosis?.verdict === "unknown" && traffic.now.verdict === "ok" && notice("unknown", capitalised(diagnosis.verdict_text)),
-    doubtList(traffic),
+    currentVerdict(traffic),
     causesByStatus(traffic, { isRanked: true, most }),
     outageList(traffic),
-    diagnosis && [foldedFindings(diagnosis), h("p.source", {}, `Latest snapshot: ${diagnosis.snapshot_id}. ${diagnosis.examined.text}`)],
+    diagnosis && [foldedFindings(diagnosis), h("p.source", {}, diagnosis.examined.text)],
   ];
 }
 

@@ -3,7 +3,7 @@
 import { lake } from "./api.js";
 import { drawCanvas, routedSelection } from "./canvas.js";
 import { byId, fill, h } from "./dom.js";
-import { currentVerdict, periodCauses } from "./problems.js";
+import { periodCauses } from "./problems.js";
 import { SAVED, state } from "./state.js";
 import { percent } from "./text.js";
 import { drawTimeline } from "./timeline.js";
@@ -27,10 +27,10 @@ const part = (title, note, body) => body && disclosure(title, false, [h("strong"
 function draw() {
   const now = state();
   byId("summary").hidden = true;
-  fill(byId("content"), currentVerdict(traffic), report.warning && notice("warn", labelled("Warning", report.warning)));
+  fill(byId("content"), report.warning && notice("warn", labelled("Warning", report.warning)));
   drawTimeline({ data: traffic }, now);
   byId("stage").hidden = false;
-  fill(byId("panel"), h("h1", {}, "Causes"), !traffic.history.causes.length && h("p.lead", {}, "None was found in this period or in the latest snapshot."), periodCauses(traffic, 6));
+  fill(byId("panel"), h("h1", {}, "The latest snapshot: do messages arrive now?"), periodCauses(traffic, 6));
   drawCanvas(now, undefined, routedSelection(now, traffic));
   fill(byId("page"), trafficSummary(traffic), trafficDetails(traffic),
     part("Shares on senders and gateways", "the busiest first", shares()),

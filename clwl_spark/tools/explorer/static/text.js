@@ -16,7 +16,7 @@ export const time = (iso) => (iso ? `${clock(iso)} ${zone}` : "");
 /** The text of a time's field, which is printed like the page's other times. */
 export const fieldTime = (parameter) => (/T[\d:]+Z$/.test(parameter) ? clock(parameter).replace(/( 00:00)?:00$/, "") : parameter);
 /** Start a clause with a capital, unless its first word could be a name. */
-export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|some|the|there) /, (x) => x[0].toUpperCase() + x.slice(1));
+export const capitalised = (text) => text.replace(/^(?:all|cannot|channel|every|in|messages|no|nothing|on|some|the|there|this) /, (x) => x[0].toUpperCase() + x.slice(1));
 
 /** State a document's `period`. The end that a link has added is not a selected one. */
 export function periodText({ since, until: limit, first_put: first, last_put: last }) {
@@ -26,6 +26,17 @@ export function periodText({ since, until: limit, first_put: first, last_put: la
   if (start % 864e5 === 0 && end - start === 864e5) return `on ${new Date(start).toUTCString().slice(0, 3)} ${new Date(start).toISOString().slice(0, 10)} (${zone})`;
   if (since || until) return `${[since && `from ${short(since)}`, until && `until ${short(until)}`].filter(Boolean).join(" ")} ${zone}`;
   return first ? `from ${short(first).slice(0, 16)} to ${short(last).slice(0, 16)} ${zone}` : "";
+}
+
+export const dayText = (ms) => new Date(toLocal(ms)).toUTCString().slice(0, 11).replace(",", "").replace(/\b0/, "");
+
+/** A finding's time, such as "Tue 3 Nov, 09:00 to 11:00". Either limit can be missing. */
+export function spanText({ since, until }) {
+  const [start, end] = [since, until].map((limit) => limit && [dayText(Date.parse(limit)), clock(limit).slice(11, 16)]);
+  if (!start) return end ? `Until ${end.join(", ")}` : "At any time";
+  if (!end) return `From ${start.join(", ")}`;
+  if (String(start) === String(end)) return start.join(", ");
+  return `${start.join(", ")} to ${start[0] === end[0] ? end[1] : end.join(", ")}`;
 }
 
 export function duration(minutes, round = Math.floor) {

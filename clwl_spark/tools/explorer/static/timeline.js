@@ -3,12 +3,13 @@
 import { coverageKey, coverageLanes } from "./coverage.js";
 import { byId, fill, h, roving } from "./dom.js";
 import { doubtBands } from "./doubts.js";
+import { periodAnswer } from "./episodes.js";
 import { backlogLane } from "./outages.js";
 import { later, periodForm, selectPeriod } from "./period.js";
 import { causeName } from "./problems.js";
 import { NO_SELECTION, SAVED, show } from "./state.js";
 import { count, counted, percent, periodText, time } from "./text.js";
-import { column, link, loaded, section } from "./widgets.js";
+import { column, expanded, link, loaded, section } from "./widgets.js";
 import { iso, toLocal } from "./zone.js";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1e3, 6e4, 36e5, 864e5];
@@ -154,16 +155,20 @@ function chart({ history, doubts }, now, pixels) {
 
 let drawn = [];
 
-/** Draw a request for /api/traffic. Redrawing without need would interrupt typing and dragging. */
+/** Draw the period's answer and its timeline from a request for /api/traffic. Redrawing without need would interrupt typing and dragging. */
 export function drawTimeline(entry, now) {
   const element = byId("timeline");
-  element.hidden = !entry;
-  const inputs = [entry?.data, entry?.error, now.since, now.until, now.cause, element.clientWidth];
+  element.hidden = byId("period").hidden = !entry;
+  const inputs = [entry?.data, entry?.error, now.since, now.until, now.cause, element.clientWidth, expanded.size];
   if (!entry || inputs.every((x, at) => x === drawn[at])) return;
   drawn = inputs;
   const traffic = entry.data;
-  fill(element,
-    h("div.heading", {}, h("p", {}, traffic && [h("strong", {}, headline(traffic)), " ", h("span.muted", {}, periodText(traffic.period))]), !SAVED && periodForm(now, traffic?.period)),
-    traffic?.history.basis && h("p.basis", {}, traffic.history.basis),
-    loaded(entry, (x) => chart(x, now, element.clientWidth - 130), "Counting the messages…"));
+  fill(byId("period"),
+    h("div.heading", {}, h("h1", {}, "What happened ", traffic && h("span.muted", {}, periodText(traffic.period))), !SAVED && periodForm(now, traffic?.period)),
+    loaded(entry, periodAnswer, "Reading the findings…"));
+  fill(element, traffic && [
+    h("div.heading", {}, h("p", {}, h("strong", {}, headline(traffic)))),
+    traffic.history.basis && h("p.basis", {}, traffic.history.basis),
+    chart(traffic, now, element.clientWidth - 130),
+  ]);
 }

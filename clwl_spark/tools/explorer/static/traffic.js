@@ -2,6 +2,7 @@
 
 import { lake, use } from "./api.js";
 import { h } from "./dom.js";
+import { periodVerdict } from "./episodes.js";
 import { loadGrid, mainCharts } from "./hosts.js";
 import { messagePanel } from "./message.js";
 import { listedPeriod, messageList } from "./messages.js";
@@ -57,7 +58,7 @@ export function trafficPage(now) {
   const traffic = use("traffic", listedPeriod());
   const body = [
     h("div.heading", {}, now.messages_of ? h("span") : h("h1", {}, "Traffic"), periodForm(now, use("traffic").data?.period)),
-    loaded(traffic, (x) => (now.messages_of ? messageList(x, now.messages_of) : [currentVerdict(x), trafficSummary(x), causesByStatus(x, { most: 3 }), trafficDetails(x)])),
+    loaded(traffic, (x) => (now.messages_of ? messageList(x, now.messages_of) : [periodVerdict(x), trafficSummary(x), currentVerdict(x), causesByStatus(x, { most: 3 }), trafficDetails(x)])),
   ];
   return { body, command: command("report", ...periodOptions(), "--out", "report") };
 }

@@ -157,7 +157,8 @@ export const putColumns = (update = () => ({})) => [
   column("To", putText, (row) => link({ ...selectPut(row), ...update(row) }, putText(row))),
 ];
 
-const expanded = new Set();
+/** The titles of the lists that show all of their rows. */
+export const expanded = new Set();
 
 /** Draw the first rows, and a button that shows the rest. */
 export function firstRows(title, rows, most, draw) {

@@ -20,7 +20,7 @@ from clwl_spark.checks.standbys import NO_STANDBYS, Standbys
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.mq.text.lists import and_more
 from clwl_spark.rows import Row, group_by, pick, sum_by
-from clwl_spark.tables.findings import FindingKind
+from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.tables.timestamps import format_timestamp
 from clwl_spark.tools.shared.host_shares import Chosen, HostInterval, HostShare, HostShares
 
@@ -267,7 +267,8 @@ def _concerns(finding: PeriodFinding, queues: Collection[str]) -> bool:
 
 
 def _is_breach(finding: PeriodFinding) -> bool:
-    return finding.kind == FindingKind.ASSERTION and not finding.is_accepted
+    is_note = finding.is_accepted or finding.severity == FindingSeverity.INFO
+    return finding.kind == FindingKind.ASSERTION and not is_note
 
 
 def _edits_at(change: Change, findings: Sequence[PeriodFinding]) -> Iterator[str]:
