@@ -1,6 +1,8 @@
 """The part of `clwl demo` that tells the tutorial's story: an outage behind a gateway."""
 
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -8,19 +10,17 @@ from typing import Any
 from rich.text import Text
 
 from clwl_spark.cli.base.options import TextParts
-from clwl_spark.cli.commands import ingest, load
+from clwl_spark.cli.commands import daily
 from clwl_spark.cli.screen.daily import outage_lines
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.questions.asking import QueryAnswer
 from clwl_spark.lakehouse.runs.run_record import RunSummary
-from clwl_spark.lakehouse.summary.inquiry import Inquiry
-from clwl_spark.lakehouse.summary.reading import read_account
 from clwl_spark.lakehouse.validate.results import GateResult
+from clwl_spark.lakehouse.verdicts.reading import read_verdict
 from clwl_spark.routing.paths.verdicts import Assessment
 from clwl_spark.tools.ask import command as ask
 from clwl_spark.tools.demo import tutorial
-from clwl_spark.tools.demo.demo import route_samples
 from clwl_spark.tools.demo.screen import next_steps
 from clwl_spark.tools.review import command as review
 from clwl_spark.tools.review.result import Review
@@ -51,19 +51,13 @@ class Story:
 
 
 def run(context: Context, folder: Path) -> Story:
-    """Copy the samples to a folder, and route the three days.
-
-    Three daily jobs give the same outcomes, but one run without the built-in gates is faster.
-    """
+    """Copy the samples to a folder, and run the daily job for each of the three days."""
     tutorial.check_lake(context.lake)
     tutorial.copy_samples(folder)
-    for day in tutorial.DAYS:
-        ingest.run(context, ingest.IngestOptions([tutorial.FILES / day / "dumps"], day, "captured"))
-    load.run(context, load.LoadOptions([tutorial.FILES / x / "records" for x in tutorial.DAYS]))
-    routed = route_samples(context)
+    jobs = [daily.run(context, _job_of(day)) for day in tutorial.DAYS]
+    routed = _sum_of([job.route for job in jobs if job.route])
     days = {
-        day: read_account(Inquiry(context.during(span))).assessment
-        for day, span in tutorial.DAYS.items()
+        day: read_verdict(context.during(span)).assessment for day, span in tutorial.DAYS.items()
     }
     outages = ask.run(context, ask.AskOptions("outages"))
     context.progress("review", 0, 1)
@@ -72,6 +66,30 @@ def run(context: Context, folder: Path) -> Story:
     gate = tutorial.run_gate(context.lake)
     context.progress("review", 1, 1)
     return Story(context.lake.root, folder, routed, days, outages, fix, gate)
+
+
+def _job_of(day: str) -> daily.DailyOptions:
+    """Return the options with which the tutorial runs a day's job."""
+    since = tutorial.DAYS[day].since
+    return daily.DailyOptions(
+        topology=[tutorial.FILES / day / "dumps"],
+        records=[tutorial.FILES / day / "records"],
+        snapshot=day,
+        time_zone="UTC",
+        feed="shops",
+        period=since and since.date(),
+    )
+
+
+def _sum_of(runs: Sequence[RunSummary]) -> RunSummary:
+    """Return the last run, with the counts of all."""
+    counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
+    return replace(
+        runs[-1],
+        **{name: sum(getattr(run, name) for run in runs) for name in counts},
+        by_reason=dict(sum((Counter(run.by_reason) for run in runs), Counter[str]())),
+        snapshots=[snapshot for run in runs for snapshot in run.snapshots],
+    )
 
 
 def show(context: Context, story: Story) -> TextParts:

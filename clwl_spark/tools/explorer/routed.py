@@ -59,6 +59,7 @@ from clwl_spark.tools.report.estate import Document
 from clwl_spark.tools.report.flow_map import FlowMap
 from clwl_spark.tools.report.history import History
 from clwl_spark.tools.report.traffic import period_history
+from clwl_spark.tools.shared.published_findings import period_verdict
 from clwl_spark.tools.where.message_keys import read_keys
 from clwl_spark.tools.where.own_values import PutKey, own_message_id, read_kept_values
 
@@ -264,7 +265,10 @@ def _sums(rows: Sequence[Row], flows: Sequence[RoutedFlow], columns: Sequence[st
 def chart_hosts(context: Context, name: str) -> HostCharts:
     """Chart a queue's arrivals per host, or without a name those of the period's main queues."""
     names = [name] if name else main_queues(period_history(context).routed.flows)
-    return context.cached(("charts", *names), VERDICT_TABLES, lambda: read_charts(context, names))
+    findings = period_verdict(context).findings
+    return context.cached(
+        ("charts", *names), VERDICT_TABLES, lambda: read_charts(context.lake, names, findings)
+    )
 
 
 @dataclass(frozen=True)
