@@ -125,6 +125,7 @@ def test_a_failure_leads_from_the_traffic_to_its_cause(page, client):
     page.keyboard.press("Enter")
     expect(region(page, "The message's hops")).to_contain_text("TO.QM2")
     run_shown_command(page)
+    page.go_back()
     region(page, "Failures").get_by_role("link", name="BROKEN").click()
     expect(region(page, "Answer")).to_contain_text("2082")
     expect(page.get_by_text("Cause:").locator("..")).to_contain_text("NOWHERE")

@@ -25,7 +25,7 @@ _SHOWN = """() => [
 _OFF_SCREEN = """() => [...document.querySelectorAll("button, input, select")]
     .filter((control) => control.checkVisibility() && !control.closest("table, .graph"))
     .filter((control) => ((box) => box.left < 0 || box.right > innerWidth)(control.getBoundingClientRect()))
-    .map((control) => control.outerHTML)"""  # noqa: E501
+    .map((control) => control.outerHTML)"""
 
 
 @pytest.fixture(scope="module")
@@ -154,7 +154,7 @@ def test_a_rehearsal_keeps_its_times_and_has_one_verdict(tutorial, page, capsys)
     page.get_by_label("What if").fill("STOP CHANNEL(FREIGHT.DEPOT2) ON HUB1")
     page.keyboard.press("Enter")
     expect(page.locator("#changes li")).to_have_count(2)
-    expect(page.get_by_label("Start (UTC)")).to_have_value("")
+    expect(page.get_by_label("Start (UTC)")).to_have_value("2026-09-23 10:00")
 
 
 def test_an_exact_replay_has_its_own_figures_and_command(tutorial, page, capsys):
@@ -209,11 +209,47 @@ def test_a_put_is_not_green_next_to_a_change_that_blocks_it_or_is_not_simulated(
     expect(region(page, "Where the messages end")).to_contain_text("waiting")
 
 
-def test_a_period_decides_the_snapshot_on_every_tab(tutorial, page):
+def test_a_period_decides_the_snapshot_on_every_tab_unless_one_is_chosen(tutorial, page):
     for view in ({"map": "estate"}, {"view": "review"}, {"view": "findings"}, {"qmgr": "DEPOT2"}):
-        _, text, *_ = visit(page, tutorial, TUESDAY | view | {"snapshot": "wednesday"})
+        _, text, *_ = visit(page, tutorial, TUESDAY | view)
         assert f"napshot {TUESDAYS_LAST}" in text
     expect(region(page, "Queues")).to_contain_text("put-disabled")
+
+    page.get_by_label("Snapshot", exact=True).select_option("wednesday")
+    expect(page.locator("#banner")).to_contain_text("was not in force in the selected period")
+    expect(region(page, "Queues")).not_to_contain_text("put-disabled")
+    assert "since=2026-09-22" in page.url
+
+
+def test_typing_and_the_traffic_factor_outlast_other_choices(tutorial, page):
+    visit(page, tutorial, {"view": "traffic", "swept": "channels", "traffic_times": 2})
+    page.get_by_label("Since (UTC)").fill("9:00")
+    page.evaluate("dispatchEvent(new Event('redraw'))")
+    page.get_by_label("Until (UTC)").fill("4h")
+    page.keyboard.press("Enter")
+    expect(page.locator(".figures.totals")).to_contain_text("09:00 until 2026-09-23 13:00")
+    for tab in ("Findings", "Traffic"):
+        page.get_by_role("link", name=tab, exact=True).click()
+    expect(page.get_by_label("Traffic times")).to_have_value("2")
+
+
+def test_the_first_page_can_be_read_with_a_keyboard_in_a_low_window(tutorial, page):
+    page.set_viewport_size({"width": 1366, "height": 650})
+    visit(page, tutorial, {})
+    expect(page.locator(".episode").first).to_be_in_viewport(ratio=1)
+    expect(page.locator(".episode").first).to_contain_text("DEPOT1")
+    page.locator("#timeline summary").first.focus()
+    page.keyboard.press("Enter")
+    expect(page.locator("#timeline details[open]")).to_contain_text("2026-09-21")
+    expect(page.locator("#timeline")).to_contain_text("shops")
+
+
+def test_a_link_without_the_cookie_asks_for_the_token(tutorial, browser):
+    with browser.new_page() as page:
+        page.goto(f"{tutorial.url}?qmgr=HUB1")
+        page.get_by_label("Token").fill(served_lakes.TOKEN)
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("heading", level=1)).to_contain_text("HUB1")
 
 
 def test_a_period_is_entered_as_the_page_prints_it(tutorial, page):
@@ -221,13 +257,11 @@ def test_a_period_is_entered_as_the_page_prints_it(tutorial, page):
     page.get_by_label("Since (UTC)").fill("2026-09-22 10:15:00 UTC")
     page.get_by_label("Until (UTC)").fill("2026-09-22 13:15")
     page.keyboard.press("Enter")
-    expect(page.locator("#timeline")).to_contain_text(
-        "from 2026-09-22 10:15 until 2026-09-22 13:15"
-    )
+    expect(page.locator("#period")).to_contain_text("from 2026-09-22 10:15 until 2026-09-22 13:15")
     for mistake in ("soon", "2026-02-30 10:00", "2026-09-21"):
         page.get_by_label("Until (UTC)").fill(mistake)
         page.keyboard.press("Enter")
-        alert = page.locator("#timeline").get_by_role("alert")
+        alert = page.locator("#period").get_by_role("alert")
         expect(alert).to_contain_text("Until")
         assert "--" not in alert.inner_text()
 
@@ -236,7 +270,7 @@ def test_an_objects_page_has_its_own_part_of_a_cause_and_its_outage(tutorial, pa
     visit(page, tutorial, TUESDAY | {"qmgr": "SHOP1"})
     expect(region(page, "Repaired")).to_contain_text("78 here, of 143")
     visit(page, tutorial, TUESDAY | {"qmgr": "DEPOT1"})
-    expect(region(page, "Outages")).to_contain_text("200 sent late")
+    expect(region(page, "Outages in the period")).to_contain_text("200 sent late")
 
 
 def test_the_search_finds_kept_values_and_admits_a_failure(spark, page, tmp_path):

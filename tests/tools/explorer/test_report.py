@@ -52,7 +52,7 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
             assert client.get(name).items() >= saved[name].items(), name
         for view in ("", "traffic", "findings"):
             page.goto(f"{client.url}?view={view}")
-            expect(page.locator(".card:visible").first).to_contain_text("Z1B1")
+            expect(page.locator(".card:visible:not(.episode)").first).to_contain_text("Z1B1")
     assert terminal["causes"] == written["causes"] == saved["traffic"]["diagnosis"]["causes"]
     for key in ("verdict_text", "dispositions"):
         assert written[key] == saved["traffic"][key]
@@ -63,7 +63,7 @@ def test_every_screen_has_the_same_counts_and_the_same_worst_cause(spark, routed
 
 
 def test_the_report_is_short_and_its_map_follows_the_cause(report):
-    expect(report.locator(".verdict")).to_contain_text("90 of 250")
+    expect(report.locator("#period .verdict")).to_contain_text("90 of 250")
     expect(flow_nodes(report, "Senders")).to_have_count(6)
     assert report.evaluate("document.documentElement.scrollHeight") < 4_000
     expect(report.locator(".chart", has_text="PAY.IN: arrivals")).to_contain_text("40 failed")
@@ -72,10 +72,10 @@ def test_the_report_is_short_and_its_map_follows_the_cause(report):
     report.get_by_role("button", name="Estate").click()
     expect(report.locator("#map .chip.harm")).to_have_count(3)
     report.get_by_role("button", name="Flows", exact=True).click()
-    for name in ("Shares on senders and gateways", "Rules", "Publications"):
+    for name in ("Shares on senders and gateways", "Publications"):
         report.locator("summary", has_text=name).click()
-    expect(region(report, "PAY.IN from Z1A1")).to_contain_text(re.compile(r"Z1G1.*4050%50%"))
-    expect(region(report, f"{HOSTILE} from Z1A2, snapshot today")).to_contain_text(MARKUP)
+    expect(region(report, "Shares by sender")).to_contain_text("Z1A1PAY.INZ1G14050%")
+    expect(region(report, "Copies by subscription")).to_contain_text(MARKUP)
     expect(report.locator("main a")).to_have_count(0)
     assert_accessible(report)
     report.set_viewport_size({"width": 500, "height": 800})

@@ -50,8 +50,9 @@ def assert_planted(page, week, puts):
         card = group.locator("summary", has_text=re.compile(f"^{week.faults[fault].object} on"))
         expect(card).to_contain_text(re.compile(rf"\D{count} messages"))
     now = verdict_now(planted)
-    expect(page.locator(f".verdict.{now} strong")).to_contain_text(now.upper())
-    expect(page.locator(".card.harm")).to_have_count(0)
+    expect(page.locator("#panel .verdict strong")).to_have_text(f"{now.upper()} NOW")
+    expect(page.locator("#period .verdict strong")).to_have_text("HARM")
+    expect(page.locator("#panel .card.harm")).to_have_count(0)
 
 
 @pytest.mark.parametrize("name", ["tuesday", "whole"])
@@ -59,7 +60,9 @@ def test_both_pages_show_the_planted_counts(name, week, week_lake, served, page,
     day, period = week.days.get(name), []
     page.goto(served.url)
     if day:
-        page.get_by_role("button", name=f"{name[:3]} {day.date.day} Mar").click()
+        page.get_by_label("Days").get_by_role(
+            "button", name=f"{name[:3]} {day.date.day} Mar"
+        ).click()
         period = ["--since", day.date, "--until", day.date + timedelta(days=1)]
     assert_planted(page, week, (day or week).puts)
     served_lakes.run(week_lake, "report", "--out", tmp_path, *period)
@@ -105,7 +108,7 @@ def test_stopping_a_redundant_host_differs_from_stopping_the_only_one(served, pa
 
 def test_an_empty_period_is_no_all_clear_and_an_invalid_one_is_rejected(served):
     empty = served.get("traffic", until="2026-01-01")
-    assert (empty["now"]["verdict"], empty["history"]["bars"]) == ("unknown", [])
+    assert (empty["verdict"], empty["history"]["bars"]) == ("unknown", [])
     assert served.get("traffic/flows", until="2026-01-01")["links"] == []
     for period in ({"since": "soon"}, {"since": "2026-03-04", "until": "2026-03-03"}):
         assert served.send("api/traffic", params=period).status_code == 400
