@@ -114,7 +114,7 @@ def write_report(
     latest = latest_snapshot(lake)
     paths = paths_by_snapshot(lake, context.rule_set())(latest) if latest else None
     history = read_history(context, routed, paths, owns_paths=True)
-    verdict = _no_better_than(period_verdict(context), job_verdict)
+    verdict = _verdict_to_show(context, job_verdict)
     traffic = PeriodTraffic(verdict, history, count_rejected(lake))
     conformity = _compare_with_observed(context)
     charts = read_charts(lake, main_queues(routed.flows), verdict.findings)
@@ -147,11 +147,14 @@ def write_text_report(folder: Location, paragraphs: Sequence[str]) -> Location:
     return file
 
 
-def _no_better_than(verdict: PeriodVerdict, of_job: PeriodVerdict | None) -> PeriodVerdict:
-    """Add a failed job's findings if the period's do not show the failure.
+def _verdict_to_show(context: Context, of_job: PeriodVerdict | None) -> PeriodVerdict:
+    """Return the period's verdict, with a failed job's findings if it does not show that failure.
 
     A job can fail on something that concerns no put of the period, such as today's snapshot.
     """
+    if of_job and context.lake.leaves_out_puts:
+        return of_job  # The page has only the job's own puts.
+    verdict = period_verdict(context)
     worst_first = list(Verdict)
     if of_job is None or worst_first.index(verdict.verdict) <= worst_first.index(of_job.verdict):
         return verdict

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import pandas as pd
+from pyspark.sql import SparkSession
 
 import clwl_spark as cw
 
@@ -49,8 +50,8 @@ def run_night(lake: cw.OpenLake, folder: Path, day: str, **faults: Sequence[int]
     return lake.daily(estate(day, **faults), puts, period=day, **options)
 
 
-def build_overloaded_days(folder: Path) -> None:
+def build_overloaded_days(spark: SparkSession, folder: Path) -> None:
     """Build `lake` in a folder, with a healthy night and one on which LON2 is unreachable."""
-    with cw.lake(folder / "lake", create=True) as lake:
+    with cw.lake(folder / "lake", spark=spark, create=True) as lake:
         run_night(lake, folder, HEALTHY)
         run_night(lake, folder, OVERLOADED, retrying=(9, 11))

@@ -4,7 +4,7 @@ import pytest
 from playwright.sync_api import expect
 from support.lakes import served_lakes
 from support.lakes.overloaded_days import build_overloaded_days
-from support.lakes.templates import template
+from support.lakes.templates import run_embedded
 from tools.explorer.test_tasks import assert_accessible, region
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -23,7 +23,8 @@ def assert_tells_the_overload(page):
 
 
 def test_the_explorer_and_the_report_open_with_the_periods_verdict(spark, page, tmp_path):
-    lake = template("overloaded-days", build_overloaded_days) / "lake"
+    run_embedded(spark, build_overloaded_days, tmp_path)
+    lake = tmp_path / "lake"
     with served_lakes.serving(spark, lake) as client:
         page.goto(client.url)
         assert_tells_the_overload(page)

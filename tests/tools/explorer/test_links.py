@@ -25,7 +25,7 @@ _SHOWN = """() => [
 _OFF_SCREEN = """() => [...document.querySelectorAll("button, input, select")]
     .filter((control) => control.checkVisibility() && !control.closest("table, .graph"))
     .filter((control) => ((box) => box.left < 0 || box.right > innerWidth)(control.getBoundingClientRect()))
-    .map((control) => control.outerHTML)"""
+    .map((control) => control.outerHTML)"""  # noqa: E501
 
 
 @pytest.fixture(scope="module")
