@@ -6,11 +6,12 @@ from datetime import tzinfo
 import pandas as pd
 
 from clwl_spark.errors import UsageError
-from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.context import Context
 from clwl_spark.rows import json_list
 from clwl_spark.tools.report.charts import read_charts
 from clwl_spark.tools.report.host_chart.drawing import draw_history
 from clwl_spark.tools.report.host_chart.summary import QueueHistory
+from clwl_spark.tools.shared.published_findings import findings_during
 from clwl_spark.tools.what_if.grid_chart import GridChart, draw_grid
 from clwl_spark.tools.what_if.load_grid import LoadGrid
 
@@ -45,9 +46,11 @@ class HostChart:
         return _inline(self.svg)
 
 
-def queue_chart(lake: Lake, queue: str) -> HostChart:
-    """Return a queue's chart for a lake's period, or raise `UsageError` if it has no messages."""
-    for history in read_charts(lake, [queue]).histories:
+def queue_chart(context: Context, queue: str) -> HostChart:
+    """Return a queue's chart for a period, or raise `UsageError` if it has no messages."""
+    lake = context.lake
+    findings = findings_during(context, lake.span).findings
+    for history in read_charts(lake, [queue], findings).histories:
         return HostChart(history)
     period = f" {lake.span.text}" if lake.span else ""
     raise UsageError(

@@ -28,4 +28,4 @@ def write_daily_report(
         # There are no routed puts to show.
         doubts = [f"Doubt: {doubt.text}" for doubt in result.puts.doubts[1:]]
         return writer.write_text([result.assessment.sentence, *doubts])
-    return writer.write_page(context, result.choice_changes, result.assessment)
+    return writer.write_page(context, result.period_verdict)

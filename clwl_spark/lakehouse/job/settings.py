@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from clwl_spark.lakehouse.choice_changes.listing import ChoiceChange
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.intent import IntentRows
 from clwl_spark.lakehouse.job.ingest import Captures
@@ -11,7 +10,8 @@ from clwl_spark.lakehouse.job.load import Records
 from clwl_spark.lakehouse.job.topology_tables import TableOptions
 from clwl_spark.lakehouse.job.validate import GateRequest
 from clwl_spark.lakehouse.time_zone import CallZones
-from clwl_spark.routing.paths.verdicts import Assessment, Verdict
+from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -46,7 +46,7 @@ class Scope:
 class ReportWriter:
     """Writes report.html and returns its location: the whole page, or only some paragraphs."""
 
-    write_page: Callable[[Context, Sequence[ChoiceChange], Assessment], Location]
+    write_page: Callable[[Context, PeriodVerdict], Location]
     write_text: Callable[[Sequence[str]], Location]
 
 

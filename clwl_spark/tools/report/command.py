@@ -65,7 +65,7 @@ def show(_context: Context, _options: ReportOptions, result: ReportResult) -> Te
     history = result.traffic.history
     yield from verdict_lines(result.traffic.verdict.assessment)
     yield history.routed.period.text
-    yield from episode_lines(result.traffic.verdict, _SHOWN_CAUSES)
+    yield from episode_lines(result.traffic, _SHOWN_CAUSES)
     yield totals_text(result.traffic)
     if basis := history.routed.basis:
         yield basis.text

@@ -9,16 +9,18 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
+from clwl_spark.lakehouse.verdicts.model import Episode, PeriodVerdict
 from clwl_spark.lakehouse.verdicts.reading import VERDICT_TABLES
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import Row, json_list, optional_json
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.report.history import History, read_history, routed_endings
 from clwl_spark.tools.report.lake_paths import snapshot_paths
@@ -28,6 +30,7 @@ from clwl_spark.tools.shared.published_findings import period_verdict
 
 _MAX_PUTS: Final = 10_000
 _LISTED_REFUSALS: Final = 20
+_NOTES: Final = (FindingKind.GATE, FindingKind.DOUBT)
 
 
 def busiest_puts(context: Context) -> list[Row]:
@@ -75,13 +78,22 @@ class PeriodTraffic:
         """The causes of delivery problems in the latest snapshot, most important first."""
         return self.diagnosis.causes if self.diagnosis else []
 
+    @property
+    def episodes(self) -> list[Episode]:
+        """What happened, the most urgent first, without gates' warnings and mere assumptions."""
+        return [
+            episode
+            for episode in self.verdict.episodes
+            if episode.verdict != Verdict.OK or episode.findings[0].kind not in _NOTES
+        ]
+
     def period_json(self) -> Row:
         """Return JSON on the verdict, the counts and their causes, which names no healthy put."""
         verdict = self.verdict
         return {
             **self.dispositions.to_json(),
             **verdict.assessment.to_json(),
-            "episodes": json_list(verdict.episodes),
+            "episodes": json_list(self.episodes),
             "days": json_list(verdict.days),
             "doubts": json_list(verdict.doubts),
             "period": self.history.routed.period.to_json(),

@@ -15,7 +15,7 @@ from clwl_spark.lakehouse.counts.dispositions import format_amount
 from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
-from clwl_spark.lakehouse.verdicts.model import ASSUMPTION, PeriodVerdict
+from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, STATUS_TIERS
 from clwl_spark.routing.links.hops import paths_by_snapshot
@@ -130,7 +130,7 @@ def write_report(
         documents["traffic/grid"] = report_grid(context, paths, is_asked_for=sweeps).to_json()
     # These paragraphs are shown where scripts do not run.
     lead = [verdict.assessment.sentence, verdict.assessment.assumption, routed.period.text]
-    lead += [*episode_lines(verdict, _MAX_CAUSES), totals_text(traffic), warning]
+    lead += [*episode_lines(traffic, _MAX_CAUSES), totals_text(traffic), warning]
     lead += present_lines(history, _MAX_CAUSES)
     title = f"Routing report: {Path(lake.root).name}"
     file = folder / "report.html"
@@ -204,13 +204,13 @@ def _maps(context: Context, history: History) -> dict[str, Row]:
     return maps
 
 
-def episode_lines(verdict: PeriodVerdict, most: int) -> Iterator[str]:
+def episode_lines(traffic: PeriodTraffic, most: int) -> Iterator[str]:
     """Yield at most `most` episodes as text, each with the time at which it began."""
-    episodes = [each for each in verdict.episodes if each.findings[0].subject != ASSUMPTION]
+    episodes = traffic.episodes
     if episodes:
         yield "Episodes, worst first:"
     for number, episode in enumerate(episodes[:most], 1):
-        since = episode.since and episode.since.astimezone(verdict.zone)
+        since = episode.since and episode.since.astimezone(traffic.verdict.zone)
         start = f"{since:%Y-%m-%d %H:%M}: " if since else ""
         yield f"  {number}. {start}{episode.text}"
     if episodes[most:]:

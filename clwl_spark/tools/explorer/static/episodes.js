@@ -43,8 +43,7 @@ function card(episode) {
 }
 
 export function periodAnswer(traffic) {
-  // The verdict has stated its assumption already.
-  const episodes = traffic.episodes.filter((episode) => episode.findings[0].subject !== "ASSUMPTION");
+  const { episodes } = traffic;
   return [
     periodVerdict(traffic),
     dayList(traffic.days),
