@@ -82,7 +82,7 @@ def write_gate(sql):
 
 def headline_of(report):
     saved = re.search(r'id="saved">(.*?)</script>', Path(report).read_text())[1]
-    return json.loads(saved)["traffic"]["now"]
+    return json.loads(saved)["traffic"]
 
 
 @pytest.mark.core

@@ -11,8 +11,8 @@ import clwl_spark as cw
 NAMES = ["APP", "LON1", "LON2", "DR1"]
 INTENT = """assertions:
   - load(LON1) <= 400 per hour
-  - share(PAY.IN -> LON1) between 40% and 60%
-  - standby(PAY.IN -> DR1)
+  - share(PAY.IN to LON1) between 40% and 60%
+  - standby(PAY.IN on DR1)
 """
 HEALTHY, OVERLOADED = "2026-11-02", "2026-11-03"
 

@@ -40,7 +40,7 @@ function selected(now, snapshot) {
   if (showsPeriod(now, snapshot)) {
     const traffic = use("traffic");
     const causes = !traffic.error && loaded(traffic, (x) => [periodCauses(x), overviewTables(inputs)]);
-    return [[h("h1", {}, "The latest snapshot: do messages arrive now?"), causes], routedSelection(now, traffic.data)];
+    return [[h("h1", {}, "The latest snapshot"), causes], routedSelection(now, traffic.data)];
   }
   // A change has its own verdict. The diagnosis counts all traffic, so it would also contradict the effect on a period.
   const withChanges = () => [inputs.changes, overviewTables(inputs),

@@ -30,7 +30,7 @@ function draw() {
   fill(byId("content"), report.warning && notice("warn", labelled("Warning", report.warning)));
   drawTimeline({ data: traffic }, now);
   byId("stage").hidden = false;
-  fill(byId("panel"), h("h1", {}, "The latest snapshot: do messages arrive now?"), periodCauses(traffic, 6));
+  fill(byId("panel"), h("h1", {}, "The latest snapshot"), periodCauses(traffic, 6));
   drawCanvas(now, undefined, routedSelection(now, traffic));
   fill(byId("page"), trafficSummary(traffic), trafficDetails(traffic),
     part("Shares on senders and gateways", "the busiest first", shares()),

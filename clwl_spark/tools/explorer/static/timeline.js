@@ -2,7 +2,6 @@
 
 import { coverageKey, coverageLanes } from "./coverage.js";
 import { byId, fill, h, roving } from "./dom.js";
-import { doubtBands } from "./doubts.js";
 import { periodAnswer } from "./episodes.js";
 import { backlogLane } from "./outages.js";
 import { later, periodForm, selectPeriod } from "./period.js";
@@ -108,8 +107,8 @@ function snapshotMarks(marks, scale, pixels) {
     const isLater = places[at] === 100;
     const room = (places[at + 1] ?? 100) - places[at];
     const text = `Snapshot ${x.snapshot_id}${x.count > 1 ? ` and ${count(x.count - 1)} before it` : ""}, from ${time(x.valid_from)}`;
-    // An event's snapshot is named BASE@TIME, and only the time distinguishes it from its neighbours.
-    const label = /@[\d-]{10}T\d\d:\d\d/.test(x.snapshot_id) ? time(x.valid_from).slice(11, 16) : x.snapshot_id;
+    // A snapshot can be named TIME or BASE@TIME, and only the time distinguishes it from its neighbours.
+    const label = /(^|@)[\d-]{10}T\d\d:?\d\d/.test(x.snapshot_id) ? time(x.valid_from).slice(11, 16) : x.snapshot_id;
     const mark = link({ ...NO_SELECTION, view: "changes", snapshot: x.snapshot_id, base: x.base }, !isDense && room * pixels > 4500 && h("span", {}, label));
     Object.assign(mark, { title: text, className: isLater ? "later" : "" }, SAVED ? { role: "img", ariaLabel: text } : { ariaLabel: `${text}: what changed` });
     Object.assign(mark.style, { left: `${places[at]}%`, maxWidth: `${room}%` });
@@ -125,6 +124,12 @@ function axis({ steps, end, step, place }) {
     h(SAVED ? "span" : "button", { style: place(x, next(at) - x), ...(!SAVED && { onclick: () => selectPeriod(x, next(at)), title: `Select this ${length(step)}` }) }, label(x)))));
 }
 
+/** Shade the times of some findings behind the bars. One outside the axis is marked at its edge. */
+function bands(findings, pattern, scale) {
+  const spans = findings.map(({ since, until }) => [since ? Date.parse(since) : scale.start, until ? Date.parse(until) : scale.end]);
+  return h("div.doubts", { "aria-hidden": "true" }, spans.map(([start, end]) => h(`i.fill.${pattern}`, { style: scale.place(start, end - start) })));
+}
+
 function headline({ history: { messages, progress: x, evidence }, dispositions_expected: isExpected, doubts }) {
   if (!messages) return "No routed messages in this period";
   const parts = [
@@ -136,8 +141,9 @@ function headline({ history: { messages, progress: x, evidence }, dispositions_e
   return `${isExpected ? "Estimated" : source}: ${parts.filter(Boolean).join(", ")}`;
 }
 
-function chart({ history, doubts }, now, pixels) {
+function chart({ history, doubts, episodes }, now, pixels) {
   if (!history.bars.length) return null;
+  const breaches = episodes.flatMap((episode) => episode.findings).filter((finding) => finding.kind === "assertion" && finding.severity === "harm" && !finding.is_accepted);
   const [series, scale] = [seriesOf(history), scaleOf(history, Math.max(4, Math.min(16, Math.floor(pixels / 68))))];
   const names = new Map(history.causes.map((x) => [x.id, causeName(x)]));
   const entry = (x) => {
@@ -147,10 +153,10 @@ function chart({ history, doubts }, now, pixels) {
   };
   const columns = [column("From", "from"), column("Result", (x) => RESULTS[resultOf(x)]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
-    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, doubtBands(doubts, scale), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
+    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, bands(doubts, "doubtful", scale), bands(breaches, "breached", scale), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
       history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `Per ${length(scale.width)}`), axis(scale)),
     coverageLanes(history.coverage, scale),
-    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), coverageKey(history.coverage), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
+    roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), breaches.length > 0 && h("li", {}, h("i.fill.breached"), " broken assertion"), coverageKey(history.coverage), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));
 }
 
 let drawn = [];
