@@ -5,13 +5,14 @@ from typing import Final
 from pyspark.sql import Window
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.answers.reading import period_frame
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
-from clwl_spark.tools.report.published import published
+from clwl_spark.tables.published import HOST_SHARES, TRAFFIC
 
 _MAX_ROWS: Final = 300
 
@@ -23,7 +24,7 @@ def busiest_shares(lake: Lake) -> list[Row]:
     """
     chooser = (c.QMGR, "at_object_name")
     sums = (
-        published(lake, "host_shares")
+        period_frame(lake, HOST_SHARES)
         .dropna(subset="host")
         .groupBy(*chooser, "host", c.REASON)
         .agg(F.sum(WEIGHT).alias(WEIGHT))
@@ -37,7 +38,7 @@ def busiest_publications(lake: Lake) -> list[Row]:
     """Sum the copies of publications by publisher, topic and end, largest first."""
     keys = (c.QMGR, c.OBJECT_NAME, "final_qmgr", "final_queue", "subscription", "disposition")
     sums = (
-        published(lake, "traffic")
+        period_frame(lake, TRAFFIC)
         .where(F.col(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
         .groupBy(*keys)
         .agg(F.sum(WEIGHT).alias(WEIGHT))

@@ -14,6 +14,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.answers.reading import period_frame
 from clwl_spark.lakehouse.backlogs.basis import Basis, read_basis
 from clwl_spark.lakehouse.backlogs.corrections.trust import read_trust
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod, period_of_totals
@@ -42,9 +43,9 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, OUTCOME_HOP, WEIGHT
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.hops import CAUSE, COPIES, DISPOSITION, ENDING_ID, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.published import TRAFFIC
 from clwl_spark.tools.report.buckets import bucket_width
 from clwl_spark.tools.report.outages import read_outages
-from clwl_spark.tools.report.published import published
 
 _MAX_BARS: Final = 120
 _STATE: Final = """CASE WHEN is_harm THEN 'harm' WHEN disposition = 'unknown' THEN 'unknown'
@@ -153,7 +154,7 @@ def read_endings(lake: Lake, rule_set: RuleSet) -> RoutedEndings:
     collect = _collect_by_latest_classes(lake, rule_set)
     counts = sum_completed(completed, collect)
     outcomes = source.totals.filter(pc.field(HOP) == OUTCOME_HOP)[WEIGHT]
-    traffic = _without_nulls(published(lake, "traffic"))
+    traffic = _without_nulls(period_frame(lake, TRAFFIC))
     # Flagging the puts with a doubt needs a join, which is left out if there is no doubt.
     has_doubts = any(not count.messages for count in counts.counts)  # A doubt has 0 messages.
     return RoutedEndings(

@@ -6,6 +6,7 @@ from typing import Final
 
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.answers.reading import period_frame
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.store.lake import Lake
@@ -21,11 +22,11 @@ from clwl_spark.tables import OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.findings import FindingKind
+from clwl_spark.tables.published import TRAFFIC
 from clwl_spark.tools.diagnose.result import Diagnosis
 from clwl_spark.tools.report.history import History, read_history, routed_endings
 from clwl_spark.tools.report.lake_paths import snapshot_paths
 from clwl_spark.tools.report.page import why_rejected
-from clwl_spark.tools.report.published import published
 from clwl_spark.tools.shared.published_findings import period_verdict
 
 _MAX_PUTS: Final = 10_000
@@ -41,7 +42,7 @@ def busiest_puts(context: Context) -> list[Row]:
             return []
         put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
         messages = F.round(F.sum(WEIGHT)).cast("bigint").alias(WEIGHT)
-        sums = published(context.lake, "traffic").groupBy(*put).agg(messages)
+        sums = period_frame(context.lake, TRAFFIC).groupBy(*put).agg(messages)
         return to_arrow(sums.orderBy(F.desc(WEIGHT), *put).limit(_MAX_PUTS)).to_pylist()
 
     return context.cached("busiest puts", VERDICT_TABLES, read)
