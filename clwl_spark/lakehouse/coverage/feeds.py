@@ -14,17 +14,23 @@ from calendar import SATURDAY
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
-from itertools import chain
 from operator import itemgetter
 from typing import Final, NamedTuple
-
-from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
 from clwl_spark.lakehouse.coverage.rest_days import before_first_puts, rest_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.runs.staleness import expired_before
+from clwl_spark.lakehouse.store.day_ranges import (
+    days_in,
+    limits_of,
+    period_in_words,
+    period_text,
+    shifted,
+    times_of_days,
+    whole_days,
+)
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.rows import Row, group_by
@@ -35,16 +41,12 @@ from clwl_spark.tables.loading import FEED_LABEL, LoadProblem
 from clwl_spark.tables.timestamps import (
     DAY,
     HOUR,
-    format_timestamp,
-    from_epoch_micros,
     to_epoch_micros,
 )
-from clwl_spark.time_options import TimeSpan, start_of_day
+from clwl_spark.time_options import TimeSpan
 
 _ONE_DAY: Final = timedelta(days=1)
 _SHORTEST_DAY: Final = 23 * HOUR
-_COMPARED_WEEKS: Final = 5 * 7 * 24 * HOUR
-"""The check of volumes compares a day with its last four weeks."""
 _DAYS_OF_A_SCHEDULE: Final = 3
 _HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
 
@@ -103,28 +105,28 @@ def _feed_times(
     """Divide one feed's `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
     zone = context.zone
     current = _not_unloaded(loads)
-    delivered = _times_of(load for load in current if load[c.LOADED_AT]) & kept
+    delivered = times_of_rows(load for load in current if load[c.LOADED_AT]) & kept
     gaps = undelivered_times(loads) & kept
     by_kind = group_by(problems, itemgetter(c.KIND))
     empty_problems = by_kind.get(LoadProblem.EMPTY, ())
-    without_puts = _times_of(empty_problems) & kept
+    without_puts = times_of_rows(empty_problems) & kept
 
     offset = _offset_of_days(current, zone)
-    idle = _shifted(gaps | without_puts, -offset)
-    busy_days = _days_in(_shifted(delivered & ~without_puts, -offset), zone)
-    skipped_days = _days_in(whole_days(_shifted(gaps, -offset), zone), zone)
-    quiet_days = set(filter(context.settings.is_quiet_day, _days_in(idle, zone)))
-    quiet_days |= rest_days(busy_days, _days_in(whole_days(idle, zone), zone))
+    idle = shifted(gaps | without_puts, -offset)
+    busy_days = days_in(shifted(delivered & ~without_puts, -offset), zone)
+    skipped_days = days_in(whole_days(shifted(gaps, -offset), zone), zone)
+    quiet_days = set(filter(context.settings.is_quiet_day, days_in(idle, zone)))
+    quiet_days |= rest_days(busy_days, days_in(whole_days(idle, zone), zone))
     quiet_days |= _first_weekend(busy_days, skipped_days)
     quiet = times_of_days(quiet_days, zone)
-    quiet |= _shifted(quiet, offset)
+    quiet |= shifted(quiet, offset)
     empty = _empty_days(empty_problems, quiet, zone) & kept
     allowed = _short_runs(empty, without_puts | (gaps & quiet), context.settings.max_empty_days)
     return _FeedTimes(
         delivered,
         gaps=gaps & ~quiet,
         empty=empty & ~allowed,
-        half_replaced=_times_of(by_kind.get(LoadProblem.REPLACING, ())) & kept,
+        half_replaced=times_of_rows(by_kind.get(LoadProblem.REPLACING, ())) & kept,
         quiet=quiet | allowed,
         newest_start=max((load[loading.SINCE] for load in current), default=None),
     )
@@ -141,10 +143,6 @@ def _is_one_day(length: timedelta) -> bool:
     return abs(length - _ONE_DAY) <= timedelta(hours=1)
 
 
-def _shifted(times: TimeRanges, offset: int) -> TimeRanges:
-    return TimeRanges.of((start + offset, end + offset) for start, end in times.ranges)
-
-
 def _first_weekend(busy_days: set[date], skipped_days: set[date]) -> set[date]:
     """Return the skipped Saturdays and Sundays of a feed that has had puts only on working days.
 
@@ -158,8 +156,6 @@ def _first_weekend(busy_days: set[date], skipped_days: set[date]) -> set[date]:
 
 def _short_runs(empty: TimeRanges, silent: TimeRanges, most_days: int) -> TimeRanges:
     """Return the first `most_days` of the `empty` days in each unbroken `silent` time."""
-    if not (most_days and empty):
-        return NEVER
     allowed = NEVER
     for silence in silent.ranges:
         days_left = most_days
@@ -173,9 +169,9 @@ def _short_runs(empty: TimeRanges, silent: TimeRanges, most_days: int) -> TimeRa
 
 
 def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePeriod]:
-    for since, until in _limits(times.delivered & ~times.empty & ~times.half_replaced):
+    for since, until in limits_of(times.delivered & ~times.empty & ~times.half_replaced):
         yield SourcePeriod(SourceKind.FEED, feed, since, until)
-    for since, until in _limits(times.half_replaced):
+    for since, until in limits_of(times.half_replaced):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.REJECTED_RECORDS,
@@ -183,7 +179,7 @@ def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePe
             f"Load it again with --feed {feed} --period {period}",
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
-    for since, until in _limits(times.gaps):
+    for since, until in limits_of(times.gaps):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.FEED_GAP,
@@ -195,7 +191,7 @@ def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePe
             needed_from=times.newest_start,
         )
         yield SourcePeriod(SourceKind.FEED, feed, since, until, hole)
-    for since, until in _limits(times.empty):
+    for since, until in limits_of(times.empty):
         period = period_text(since, until, zone)
         hole = Hole(
             HoleKind.FEED_GAP,
@@ -210,28 +206,10 @@ def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePe
 
 def undelivered_times(loads: Sequence[Row]) -> TimeRanges:
     """Return the times between a feed's periods that were neither delivered nor unloaded."""
-    started = _times_of(_not_unloaded(loads))
+    started = times_of_rows(_not_unloaded(loads))
     # A delivery without LOADED_AT was killed before its puts were stored.
-    stated = _times_of(load for load in loads if load[c.LOADED_AT] or load[loading.UNLOADED_AT])
+    stated = times_of_rows(load for load in loads if load[c.LOADED_AT] or load[loading.UNLOADED_AT])
     return TimeRanges.of([(started.start, started.end)]) & ~stated
-
-
-def given_up_days(lake: Lake, zone: tzinfo) -> set[date]:
-    """Return the days that the user has unloaded, and that no feed has delivered.
-
-    There are none if other puts came without a feed in the weeks before, since only their volume
-    shows a hole.
-    """
-    loads = list(chain.from_iterable(feed_loads(lake).values()))
-    unloaded = _times_of(load for load in loads if load[loading.UNLOADED_AT])
-    delivered = _times_of(_not_unloaded(loads))
-    days = whole_days(unloaded & ~delivered, zone)
-    if days:
-        weeks = TimeRanges.of((start - _COMPARED_WEEKS, end) for start, end in days.ranges)
-        has_feed = F.coalesce(F.col(loading.LOAD_ID).contains("@"), F.lit(False))
-        if lake.read_times(MESSAGES.name, weeks).where(~has_feed).take(1):
-            return set()
-    return _days_in(days, zone)
 
 
 def left_out_period(feed: str, since: datetime, until: datetime) -> Row:
@@ -259,10 +237,10 @@ def _empty_days(problems: Sequence[Row], quiet: TimeRanges, zone: tzinfo) -> Tim
     long_ones = [
         (start, end)
         for problem in problems
-        for start, end in (_times_of([problem]) & ~quiet).ranges
+        for start, end in (times_of_rows([problem]) & ~quiet).ranges
         if end - start >= _SHORTEST_DAY
     ]
-    return (whole_days(_times_of(problems), zone) & ~quiet) | TimeRanges.of(long_ones)
+    return (whole_days(times_of_rows(problems), zone) & ~quiet) | TimeRanges.of(long_ones)
 
 
 def may_be_empty(context: Context, feed: str, times: TimeRanges) -> bool:
@@ -275,64 +253,15 @@ def allowed_empty_days(context: Context) -> Iterator[tuple[date, str]]:
     if context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, [LoadProblem.EMPTY.value]).num_rows:
         for feed, times in _read_feed_times(context).items():
             days = whole_days(times.delivered & times.quiet, context.zone)
-            yield from ((day, feed) for day in sorted(_days_in(days, context.zone)))
-
-
-def whole_days(times: TimeRanges, zone: tzinfo) -> TimeRanges:
-    """Return the days that lie wholly within some times."""
-    days = []
-    for since, until in _limits(times):
-        first = (since - timedelta.resolution).astimezone(zone).date() + _ONE_DAY
-        end = until.astimezone(zone).date()
-        days.append((_midnight(first, zone), _midnight(end, zone)))
-    return TimeRanges.of(days)
-
-
-def times_of_days(days: Iterable[date], zone: tzinfo) -> TimeRanges:
-    return TimeRanges.of((_midnight(day, zone), _midnight(day + _ONE_DAY, zone)) for day in days)
-
-
-def period_text(since: datetime, until: datetime, zone: tzinfo) -> str:
-    """Return the shortest value of --period that means these times."""
-    first, end = (limit.astimezone(zone).date() for limit in (since, until))
-    if (start_of_day(first, zone), start_of_day(end, zone)) != (since, until):
-        return f"{format_timestamp(since)}/{format_timestamp(until)}"
-    return str(first) if end - first == _ONE_DAY else f"{first}/{end}"
-
-
-def period_in_words(since: datetime, until: datetime, zone: tzinfo) -> str:
-    """Describe a period for a sentence. Unlike in --period, the last day is included."""
-    first, is_range, end = period_text(since, until, zone).partition("/")
-    if not is_range:
-        return first
-    if "T" in first:
-        return f"the time from {first} until {end}"
-    return f"the days from {first} through {date.fromisoformat(end) - _ONE_DAY}"
-
-
-def _days_in(times: TimeRanges, zone: tzinfo) -> set[date]:
-    """Return the days that some times touch."""
-    days: set[date] = set()
-    for since, until in _limits(times):
-        first = since.astimezone(zone).toordinal()
-        last = (until - timedelta.resolution).astimezone(zone).toordinal()
-        days.update(map(date.fromordinal, range(first, last + 1)))
-    return days
-
-
-def _midnight(day: date, zone: tzinfo) -> int:
-    return to_epoch_micros(start_of_day(day, zone))
+            yield from ((day, feed) for day in sorted(days_in(days, context.zone)))
 
 
 def _not_unloaded(loads: Sequence[Row]) -> list[Row]:
     return [load for load in loads if not load[loading.UNLOADED_AT]]
 
 
-def _times_of(rows: Iterable[Row]) -> TimeRanges:
+def times_of_rows(rows: Iterable[Row]) -> TimeRanges:
+    """Return the periods of some rows of `loads` or `load_problems`."""
     return TimeRanges.of(
         (to_epoch_micros(row[loading.SINCE]), to_epoch_micros(row[loading.UNTIL])) for row in rows
     )
-
-
-def _limits(times: TimeRanges) -> Iterator[tuple[datetime, datetime]]:
-    return ((from_epoch_micros(start), from_epoch_micros(end)) for start, end in times.ranges)

@@ -10,7 +10,7 @@ from itertools import pairwise
 from operator import itemgetter
 from typing import Final
 
-from clwl_spark.lakehouse.coverage.feeds import period_in_words
+from clwl_spark.lakehouse.store.day_ranges import period_in_words
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt
 from clwl_spark.lakehouse.summary.inquiry import Inquiry

@@ -25,13 +25,14 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.feed_senders import read_feed_volume
 from clwl_spark.lakehouse.counts.reading import paths_of
 from clwl_spark.lakehouse.counts.stored import stored_counts
-from clwl_spark.lakehouse.coverage.feeds import feed_loads, given_up_days
+from clwl_spark.lakehouse.coverage.feeds import feed_loads
 from clwl_spark.lakehouse.coverage.rest_days import rest_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
+from clwl_spark.lakehouse.summary.given_up import given_up_days
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.volumes import (
     ALL_SENDERS,

@@ -14,7 +14,6 @@ from operator import attrgetter
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.coverage.feeds import times_of_days, whole_days
 from clwl_spark.lakehouse.load.compare.multiplied import factor_of_frame, is_unstated
 from clwl_spark.lakehouse.load.compare.problems import Problems, rejection_cells
 from clwl_spark.lakehouse.load.compare.unclear_puts import (
@@ -30,6 +29,7 @@ from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, derive_load_i
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.write.frames import SenderSurvey
 from clwl_spark.lakehouse.load.write.writing import write_rejects
+from clwl_spark.lakehouse.store.day_ranges import times_of_days, whole_days
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.rows import Row, group_by, without_keys

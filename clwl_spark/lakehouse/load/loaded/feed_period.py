@@ -9,7 +9,7 @@ from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any, Final, Self
 
 from clwl_spark.errors import UsageError
-from clwl_spark.lakehouse.coverage.feeds import period_in_words, period_text
+from clwl_spark.lakehouse.store.day_ranges import period_in_words, period_text
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.tables.loading import FEED_LABEL
 from clwl_spark.tables.timestamps import format_timestamp

@@ -12,9 +12,10 @@ from support.kills.writes import killed_before
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.coverage.feeds import feed_periods, given_up_days
+from clwl_spark.lakehouse.coverage.feeds import feed_periods
 from clwl_spark.lakehouse.migrations.format_11.feeds import accept_gaps
 from clwl_spark.lakehouse.runs.staleness import record_change
+from clwl_spark.lakehouse.summary.given_up import given_up_days
 from clwl_spark.settings import read_settings
 from clwl_spark.tables.runs import ChangeKind
 
