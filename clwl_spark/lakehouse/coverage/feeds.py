@@ -114,7 +114,9 @@ def _feed_times(
     offset = _offset_of_days(current, zone)
     idle = shifted(gaps | without_puts, -offset)
     busy_days = days_in(shifted(delivered & ~without_puts, -offset), zone)
-    skipped_days = days_in(whole_days(shifted(gaps, -offset), zone), zone)
+    # A delivery that was killed shows that a job does run on its day.
+    skipped = shifted(gaps & ~times_of_rows(current), -offset)
+    skipped_days = days_in(whole_days(skipped, zone), zone)
     quiet_days = set(filter(context.settings.is_quiet_day, days_in(idle, zone)))
     quiet_days |= rest_days(busy_days, days_in(whole_days(idle, zone), zone))
     quiet_days |= _first_weekend(busy_days, skipped_days)
@@ -150,8 +152,13 @@ def _first_weekend(busy_days: set[date], skipped_days: set[date]) -> set[date]:
     """
     if len(busy_days) < _DAYS_OF_A_SCHEDULE:
         return set()
-    candidates = before_first_puts(busy_days, skipped_days)
-    return {day for day in candidates if day.weekday() >= SATURDAY}
+    first_busy_weekend = min(filter(_is_weekend, busy_days), default=date.max)
+    candidates = filter(_is_weekend, before_first_puts(busy_days, skipped_days))
+    return {day for day in candidates if day < first_busy_weekend}
+
+
+def _is_weekend(day: date) -> bool:
+    return day.weekday() >= SATURDAY
 
 
 def _short_runs(empty: TimeRanges, silent: TimeRanges, most_days: int) -> TimeRanges:

@@ -2,8 +2,6 @@
 
 from dataclasses import replace
 
-import structlog
-
 from clwl_spark.lakehouse.load.dataframes.fingerprint import SOURCE
 from clwl_spark.lakehouse.load.dataframes.reading import read_frame
 from clwl_spark.lakehouse.load.dataframes.user_frames import FrameLoadResult
@@ -45,8 +43,6 @@ def load_feed_frame(
         kept_types=changed_types(lake, kept, [(f"the {SOURCE}", file.kept_types)]),
     )
     replaced = replace_period(lake, delivery, keep_repeated=options.keep_repeated)
-    for warning in replaced.warnings:
-        structlog.get_logger().warning("repeated puts", load_id=period.load_id, why=warning.message)
     return replace(
         replaced,
         rejects=tuple(file.rejects),

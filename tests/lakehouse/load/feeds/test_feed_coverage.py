@@ -111,6 +111,10 @@ def test_a_feed_rests_on_the_weekdays_that_never_have_puts(lake):
     load("skipping", 10, 15)
     assert holes(lake, feed="skipping") == [(7, 8)]
 
+    load("every-day", 4, 8)
+    load("every-day", 9, 10)
+    assert holes(lake, feed="every-day") == [(8, 9)]
+
     for day in (6, 9):
         period = (f"{march(day)}T06:00Z", f"{march(day + 1)}T06:00Z")
         lake.load_frame(puts(day), feed="from-six", period=period)
