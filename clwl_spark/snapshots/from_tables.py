@@ -23,6 +23,7 @@ from clwl_spark.rows import group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
 from clwl_spark.spark.filesystem.locations import source_name
+from clwl_spark.tables import STATUS_TABLES
 
 _PARQUET: Final = ".parquet"
 _SUFFIXES: Final = frozenset({".csv", ".tsv", _PARQUET})
@@ -62,6 +63,7 @@ def find_table_files(
         one_file = Sources((file,), sources.named, sources.observer, sources.encoding)
         states = all_states(parse_each_file(one_file, ignore_progress))
         if any(map(_has_definitions, states)):
+            _reject_status_tables(files_by_table, file)
             return {}
         if states:
             with_status.append(file)
@@ -76,6 +78,17 @@ def find_table_files(
     _reject_unread_tables(others, paths, sources)
     fetch(sources.files)
     return files_by_table
+
+
+def _reject_status_tables(files_by_table: Mapping[str, Sequence[Path]], definitions: Path) -> None:
+    """If such a table were skipped, a channel that is down would count as running."""
+    for table in among(STATUS_TABLES, files_by_table):
+        raise IngestError(
+            f"{source_name(files_by_table[table][0])} is a table of channel status, which cannot "
+            f"be combined with MQ's own definitions, such as {source_name(definitions)}. Supply "
+            "the status as the output of DISPLAY CHSTATUS(*) ALL or as scrapes, or the "
+            "definitions as tables too. To do without that status, move the table"
+        )
 
 
 def _has_table_suffix(file: Path) -> bool:

@@ -115,6 +115,13 @@ def test_every_layout_gives_the_same_rows(tmp_path, files):
         ({"queues.csv": QUEUES, "topics/part-0.json": "{}"}, "part-0.json"),
         ({"queues.csv": QUEUES, "topics.parquet": b"PAR1"}, "topics.parquet"),
         ({"queues.csv": QUEUES, "QM1.txt": STATUS}, "QM1.txt"),
+        (
+            {
+                "channel_status.csv": f"{CHANNEL},status\nQM1,TO.QM2,CLUSSDR,QM2,RETRYING\n",
+                "QM1.mqsc": "* Queue manager name: QM1\nDEFINE QLOCAL(A)\n",
+            },
+            "channel_status.csv",
+        ),
         ({"queues/0.parquet": pa.Table.from_pylist(ROWS), "queues/_delta_log/0.json": ""}, "Delta"),
     ],
 )
