@@ -412,6 +412,20 @@ class HourlyCheck:
             for hour, groups in self._counts.by_name[standby.queue].items():
                 if misuse := self._misuse(hour, groups, standby):
                     yield misuse
+            for group in self._on_earlier_target(standby.queue):
+                cell = (group.hour, group.snapshot_id, group.put)
+                if any(self._bypassed_earlier(*cell, standby)):
+                    yield _uncounted(group, standby)
+
+    def _on_earlier_target(self, queue: str) -> list[Group]:
+        """Return a group for each hour and alias whose handle may keep an earlier target."""
+        groups = {}
+        for group in self._counts.by_earlier_target[queue]:
+            choices = self._draws.kept.of(group.hour, group.snapshot_id, group.put)
+            routes = (branch.route for kept in choices for branch in kept.then.hop.branches)
+            if any(route and route[c.DEST_OBJECT] == queue for route in routes):
+                groups[group.hour, group.put] = group
+        return list(groups.values())
 
     def _misuse(self, hour: datetime, groups: Sequence[Group], standby: Target) -> BadHour | None:
         wrong: list[Group] = []
@@ -530,6 +544,11 @@ class HourlyCheck:
                     skews = [whole]
             yield from skews
 
+        for target in dict.fromkeys(target for targets in by_hour.values() for target in targets):
+            for group in self._on_earlier_target(target.queue):
+                if matches(fact.request.sender, group.put.qmgr):
+                    yield _uncounted(group, target)
+
     def _covers(self, fact: ShareFact, target: Target, group: Group) -> bool:
         """Return whether some messages count for a share."""
         instance = Target(group.queue or "", group.host, is_final=True)
@@ -593,6 +612,24 @@ class HourlyCheck:
             actual=actual,
             groups=groups,
         )
+
+
+def _uncounted(group: Group, target: Target) -> BadHour:
+    """Return an hour as unproven, because a handle may add messages that the draw lacks."""
+    found = "an unknown number of messages"
+    puts = f"{group.put.target} on {group.put.qmgr}"
+    return BadHour(
+        *(group.hour, group.hour + _HOUR, target.text, target.queue, target.host, found),
+        claim=f"{target.text} got {found}",
+        violation=0.0,
+        is_explained_by=None,
+        verdict=Verdict.UNKNOWN,
+        reason=(
+            f"a handle for {puts} may have stayed open since that name led to {target.queue}. An "
+            "open_id, a recorded route or null_open_id=own would settle it"
+        ),
+        groups=[group],
+    )
 
 
 def _holds(value: float, required: Requirement) -> bool:

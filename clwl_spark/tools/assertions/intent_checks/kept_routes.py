@@ -8,6 +8,7 @@ Source: SEMANTICS P53.
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -292,6 +293,14 @@ def _with_routes(paths: Paths, hop: Hop, candidates: Routes) -> FlowHop:
         for (host, channel, _), row in candidates.items()
     ]
     bound = build_hop(hop.place, hop.plan, routes, network, hop.candidates)
+    if all(branch.route for branch in bound.branches):
+        # A handle keeps its queue, even if its alias now names another.
+        plans = (hop.plan | {c.RESOLVED_OBJECT: route[c.DEST_OBJECT]} for route in routes)
+        alone = (
+            build_hop(hop.place, plan, [route], network)
+            for plan, route in zip(plans, routes, strict=True)
+        )
+        bound = replace(bound, branches=[branch for each in alone for branch in each.branches])
     flow_hop = evaluate_hop(network, bound, {}, has_exit=False)
     paths.explore(flow_hop.next_hops)
     return flow_hop

@@ -40,7 +40,7 @@ class StoredPath:
     """The names and the routes of one stored path.
 
     Attributes:
-        earlier_targets: the limited queues that an alias on it has named, which a handle can keep.
+        earlier_targets: the asserted queues that an alias on it has named, which a handle can keep.
         recorded_on: the queue managers whose choice MQ has recorded.
     """
 
@@ -99,8 +99,10 @@ class RoutedCounts:
         patterns += [
             each.request.object_name for each in self._facts if isinstance(each, ShareFact)
         ]
+        aliases = self._aliases_of(
+            [*patterns, *(fact.queue for fact in self._limits if fact.queue)]
+        )
         patterns += [fact.queue or "*" for fact in self._limits]
-        aliases = self._aliases_of_limited_queues()
         patterns += [name for _, name in aliases]
         is_named = matches_any("object_name", patterns) | matches_any("dest_object", patterns)
 
@@ -148,6 +150,15 @@ class RoutedCounts:
         return by_name
 
     @cached_property
+    def by_earlier_target(self) -> dict[str, list[Group]]:
+        """The groups that pass an alias which no longer names a queue, by that queue."""
+        by_queue = defaultdict(list)
+        for group in self.groups:
+            for queue in group.path.earlier_targets - group.path.used_names:
+                by_queue[queue].append(group)
+        return by_queue
+
+    @cached_property
     def turns(self) -> Counter[tuple[datetime, str, RouteKey]]:
         """The choices of remote routes for all queues, by hour, snapshot and route."""
 
@@ -186,12 +197,11 @@ class RoutedCounts:
 
         return bool(self._read(["traffic"], select)[0])
 
-    def _aliases_of_limited_queues(self) -> dict[tuple[str, str], set[str]]:
-        """Return the queues with a limit that each queue manager's aliases have ever named.
+    def _aliases_of(self, queues: Sequence[str]) -> dict[tuple[str, str], set[str]]:
+        """Return which of some queues each queue manager's aliases have ever named.
 
         The draw follows a handle with an open_id to an earlier target, but not one of unknown age.
         """
-        queues = [fact.queue for fact in self._limits if fact.queue]
         if not queues or stated_handles(self._lake) == NullOpenId.OWN:
             return {}
         plans = self._lake.read_or_empty(ROUTE_PLANS.name)

@@ -137,3 +137,34 @@ def test_only_a_handle_of_unknown_age_can_be_on_a_host_that_was_lost_before_its_
         found = verdicts_of(lake, tmp_path, [fact], puts(1).query("qmgr == 'OWNB.APP'"))[fact]
     assert found["verdict"] == verdict
     assert ("null_open_id=own" in found.get("verdict_text", "")) == (not setting)
+
+
+@pytest.mark.slow
+def test_a_handle_of_unknown_age_counts_for_the_earlier_target_of_its_alias(tmp_path):
+    def tables(target, hour):
+        channels = [(name, "PAY", {}) for name in ("APP", "A", "B")]
+        names = ("OLD", "NEW", "OTHER")
+        queues = [(host, name, "PAY", {"defbind": "OPEN"}) for host in "AB" for name in names]
+        queues.append(("APP", "IN", "", {"qtype": "QALIAS", "target": target, "defbind": "OPEN"}))
+        at = FIRST_DAY + timedelta(hours=hour)
+        return {name: rows.assign(at=at) for name, rows in tables_of(channels, queues).items()}
+
+    expected = {
+        "load(OLD on A) <= 10 per hour": "unknown",
+        "share(OLD to B) between 45% and 55%": "unknown",
+        "standby(OLD on A)": "unknown",
+        "load(OTHER on A) <= 10 per hour": "ok",
+    }
+    file = tmp_path / "intent.yml"
+    file.write_text(json.dumps({"assertions": [{"name": each, "fact": each} for each in expected]}))
+    before, after = tables("OLD", 0), tables("NEW", 8)
+    history = {name: pd.concat([before[name], after[name]]) for name in before}
+    times = pd.date_range(FIRST_DAY + timedelta(hours=7, minutes=59), periods=61, freq="1min")
+    messages = pd.DataFrame({"qmgr": "APP", "object_name": "IN", "put_time": times})
+    job = {"as_of": "at", "time_zone": "UTC", "feed": "pay", "period": "2026-12-07"}
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        night = lake.daily(history, messages, gates=file, **job).to_json()
+    gates = {gate["gate"]: gate for gate in night["validate_outcomes"]["results"]}
+    for fact, verdict in expected.items():
+        assert (gates[fact]["assessment"] or {"verdict": "ok"})["verdict"] == verdict, gates[fact]
+        assert any("09:00" in row["until"] for row in gates[fact]["rows"]) == (verdict != "ok")
