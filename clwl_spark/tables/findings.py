@@ -110,5 +110,6 @@ VERDICT_MARKS: Final = Table(
         Column("since", "timestamp", "Start of some put times; null = no limit"),
         Column("until", "timestamp", "Their end, exclusive; null = no limit"),
         text("value", "A batch of runs, or a date with the hash of its published rows"),
+        Column(c.LOADED_AT, "timestamp", "If RECORDS: the last published change of MQ's records"),
     ),
 )

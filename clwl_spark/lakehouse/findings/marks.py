@@ -64,7 +64,7 @@ def read_due(lake: Lake) -> Outstanding:
     times = _read_times(lake, _DUE) | routed
 
     # A record of a failure can match no put, and then changes no other result.
-    seen_at = next((row["since"] for row in _rows(lake, _RECORDS)), None)
+    seen_at = next((row[c.LOADED_AT] for row in _rows(lake, _RECORDS)), None)
     records_at = seen_at
     for load in lake.in_memory(LOADS.name, c.TABLE, [OBSERVED_ROUTES.name]).to_pylist():
         changed_at = load[UNLOADED_AT] or load[c.LOADED_AT]
@@ -81,7 +81,7 @@ def mark_published(lake: Lake, due: Outstanding | None, digests: Mapping[date, s
         return
     _write_times(lake, _DUE, _read_times(lake, _DUE) & ~due.times)
     _write(lake, _PUBLISHED_BATCH, [{_VALUE: str(due.batch)}])
-    _write(lake, _RECORDS, [{"since": due.records_at}] if due.records_at else [])
+    _write(lake, _RECORDS, [{c.LOADED_AT: due.records_at}] if due.records_at else [])
 
 
 def has_published(lake: Lake) -> bool:

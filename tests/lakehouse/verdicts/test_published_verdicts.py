@@ -11,8 +11,10 @@ import pandas as pd
 import pytest
 from deltalake import DeltaTable
 from support.lakes.lake_rows import stored_rows
+from support.lakes.served_lakes import serving
 
 import clwl_spark as cw
+from clwl_spark.cli import main
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.verdicts.reading import read_verdict
@@ -122,6 +124,24 @@ def week(spark, tmp_path_factory):
 
 
 @pytest.fixture
+def pages(week, spark, tmp_path, capsys, monkeypatch):
+    """Return a function that gives the documents of the report and the explorer for a day."""
+    root = week[0].tables.root
+    monkeypatch.setattr("clwl_spark.tools.explorer.server._warm_up", lambda _: None)
+
+    def of_day(day):
+        until = day + timedelta(days=1)
+        capsys.readouterr()
+        period = (f"--since={day}", f"--until={until}")
+        main(["report", f"--lake={root}", f"--out={tmp_path}", *period, "--json"])
+        report = json.loads(capsys.readouterr().out)
+        with serving(spark, root) as explorer:
+            return report, explorer.get("traffic", since=str(day), until=str(until))
+
+    return of_day
+
+
+@pytest.fixture
 def lake(week, spark, tmp_path):
     folder = Path(week[0].tables.root).parent
     shutil.copytree(folder, tmp_path / "copy")
@@ -141,21 +161,20 @@ def lake(week, spark, tmp_path):
     ],
     ids=str,
 )
-def test_every_reader_has_the_jobs_verdict_and_figures(week, day, verdict, kind, figure, messages):
+def test_every_reader_has_the_jobs_verdict_and_figures(  # noqa: PLR0913, PLR0917
+    week, pages, day, verdict, kind, figure, messages
+):
     lake, nights = week
     document, text, alert = nights[day]
     (row,) = stored(lake, "verdicts", day)
-    page = read(lake, day, day + timedelta(days=1)).to_json()
+    report, explorer = pages(day)
 
-    assert (row["feed"], row["messages"], row["arrived"]) == (
-        "orders",
-        messages,
-        document["progress"]["arrived"],
-    )
-    assert row["verdict"] == document["verdict"] == page["verdict"] == verdict
-    assert row["headline"] == page["headline"]
-    assert page["counts"]["messages"] == messages
+    assert (row["feed"], row["verdict"], row["messages"]) == ("orders", verdict, messages)
     assert " ".join(text.split()).partition(": ")[2].startswith(document["headline"])
+    for reader in (document, report, explorer):
+        assert (reader["verdict"], reader["progress"]["arrived"]) == (verdict, row["arrived"])
+    assert report["verdict_text"] == f"{row['headline']} {row['detail']}".strip()
+    assert explorer["verdict_text"] == report["verdict_text"]
     if kind is None:
         assert alert is None
         return
@@ -163,7 +182,8 @@ def test_every_reader_has_the_jobs_verdict_and_figures(week, day, verdict, kind,
     worst = document["findings"][0]
     assert (worst["kind"], worst["severity"], worst["actual"]) == (kind, verdict, figure)
     assert (alert["verdict"], alert["findings"][0]) == (verdict, worst)
-    for findings in (stored(lake, "findings", day), page["episodes"][0]["findings"]):
+    of_pages = [page["episodes"][0]["findings"] for page in (report, explorer)]
+    for findings in (stored(lake, "findings", day), *of_pages):
         (same,) = (each for each in findings if each["key"] == worst["key"])
         for column in ("severity", "actual", "upper_limit", "host", "cause", "text"):
             assert same[column] == worst[column], column
