@@ -3,10 +3,8 @@
 import shutil
 from dataclasses import replace
 
-import duckdb
 import pytest
 from deltalake import DeltaTable
-from pyspark.errors import PySparkException
 from support.estates.outage_estate import Capture, at, load, put
 from support.lakes.counted_progress import progress_of, stored_progress
 from support.lakes.lake_rows import table_folder
@@ -14,6 +12,7 @@ from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
@@ -78,12 +77,12 @@ def test_a_release_announces_and_returns_only_the_times_that_it_changes(lake, fo
     assert announced == [(waited, {"arrived": 2, "waiting": 4})]
 
 
-def test_deleted_messages_leave_the_views_before_the_next_job(lake, folder):
+def test_deleted_messages_leave_the_published_tables_with_the_next_writer(lake, folder):
     for table in ("messages", "outcomes", "hops"):
         DeltaTable(folder / table).delete("put_seq > 7000")
+    assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
+    lake.init()
     assert progress_of(lake) == {"arrived": 2, "waiting": 1}
-    release_backlogs(lake.tables)
-    assert stored_progress(folder) == {"arrived": 2, "waiting": 1}
 
 
 def test_a_wait_ends_once_although_its_put_was_deleted(lake, folder, tmp_path):
@@ -92,23 +91,22 @@ def test_a_wait_ends_once_although_its_put_was_deleted(lake, folder, tmp_path):
     assert (cut["messages"][0], cut["waiting"][0]) == (3, 3)
     Capture(30).ingest(lake, tmp_path)
     release_backlogs(lake.tables)
+    lake.init()
     assert stored_progress(folder) == {"arrived": 2, "arrived_late": 4}
 
 
-def test_a_negative_count_is_an_error_in_sql_until_the_next_job(lake, folder):
+def test_the_next_writer_repairs_held_counts_before_it_publishes(lake, folder):
     double(folder, HELD_COUNTS)
-    with pytest.raises(duckdb.Error, match="clwl maintain"):
-        stored_progress(folder)
+    lake.init(time_zone="Asia/Tokyo")
     assert progress_of(lake) == {"arrived": 2, "waiting": 4}
-    release_backlogs(lake.tables)
-    assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
 
 
-def test_a_negative_count_is_an_error_in_views_and_commands(lake, folder, capsys):
+def test_a_negative_count_is_an_error_and_is_never_published(lake, folder, capsys):
     double(folder, HELD_COUNTS)
     mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
-    with pytest.raises(PySparkException, match="clwl maintain"):
-        lake.view("traffic").collect()
+    with pytest.raises(LakeStateError, match="clwl maintain"):
+        lake.init(time_zone="Asia/Tokyo")
+    assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
     assert main(["ask", "arrivals", "--lake", str(folder)]) == 2
     assert "clwl maintain" in capsys.readouterr().err
 

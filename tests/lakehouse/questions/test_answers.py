@@ -194,17 +194,9 @@ def test_valid_snapshots_are_counted_by_their_day(answered):
     assert (day["created"], day["changed"], day["deleted"]) == (0, 0, 0)
 
 
-def without_host_shares():
-    """DuckDB with empty tables, and an empty table for the view that gives the reasons."""
-    schema = with_views(duck()).table("host_shares").to_arrow_table().schema
-    connection = duck()
-    connection.register("host_shares", schema.empty_table())
-    return connection
-
-
 def test_a_change_of_a_whole_point_is_told_whatever_its_last_bits_are():
     """Also when no message was put under a snapshot in between, or that one is not valid."""
-    connection = without_host_shares()
+    connection = duck()
     sides = [("S1", 0.28), ("S3", 0.5), ("S2", 0.29)]
     shares_there = " UNION ALL ".join(
         f"SELECT '{x}' AS snapshot_id, 'QUEUE' AS object_type, 'Q' AS object_name, "
@@ -240,7 +232,7 @@ def test_unbalanced_lists_what_the_comparison_calls_skewed(own, routed, count):
     split = Split(Put("A", "Q"), {"B": 0.5, "C": 0.5}, Counter(B=own, C=routed - own))
     assert split.is_skewed == bool(count)
     deviation = abs(own / routed - 0.5)
-    connection = without_host_shares()
+    connection = duck()
     connection.execute(
         "CREATE VIEW queue_manager_balance AS SELECT 'QUEUE' AS object_type, 'Q' AS object_name, "
         "'' AS object_qmgr, 'B' AS dest_qmgr, 1 AS messages, 0.5 AS ideal_share, "

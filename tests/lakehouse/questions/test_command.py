@@ -9,7 +9,7 @@ from clwl_spark.cli.parser import build_app
 from clwl_spark.errors import MissingLakeError, StorageError, UsageError
 from clwl_spark.lakehouse.questions.sql import UnknownQuestionError, all_questions
 from clwl_spark.lakehouse.store import ledger
-from clwl_spark.lakehouse.views.definitions import all_views
+from clwl_spark.lakehouse.views.definitions import all_views, described_views, required_tables
 from clwl_spark.lakehouse.views.stored import FolderLakeError
 
 
@@ -48,7 +48,7 @@ def test_views_are_listed_with_their_columns(capsys):
     assert "share_per_hour: Where each object's messages went, hour by hour." in shown
     assert "Start of the hour of put_time" in shown
     listed = document(capsys, "--views")["views"]
-    assert [x["name"] for x in listed] == list(all_views())
+    assert [x["name"] for x in listed] == list(described_views())
     assert all(column["comment"] for x in listed for column in x["columns"])
 
 
@@ -67,8 +67,10 @@ def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
     assert clwl_ask("--sql", "--lake", "s3://b/lake") == 0
     shown = capsys.readouterr().out
     assert "--keep-columns" in shown.partition("CREATE")[0]
-    assert shown.count("delta_scan('s3://b/lake/") == 24
-    assert shown.count("CREATE OR REPLACE TEMP VIEW") == 24 + len(all_views())
+    published = {"traffic", "host_load", "host_shares", "findings", "verdicts"}
+    tables = published.union(required_tables(*(view.sql for view in all_views().values())))
+    assert shown.count("delta_scan('s3://b/lake/") == len(tables)
+    assert shown.count("CREATE OR REPLACE TEMP VIEW") == len(tables) + len(all_views())
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,6 @@
 
 from collections import Counter
 
-import duckdb
-
-from clwl_spark.lakehouse.views.definitions import required_tables, required_views
 from support.lakes.lake_rows import stored_rows
 
 
@@ -23,11 +20,8 @@ def progress_of(lake):
 
 
 def stored_progress(folder):
-    """Do the same count in DuckDB, which reads the stored counts as they are."""
-    query = "SELECT progress, sum(messages) FROM traffic GROUP BY progress"
-    with duckdb.connect() as database:
-        for table in required_tables(query):
-            database.register(table, stored_rows(folder, table))
-        for view in required_views(query):
-            database.execute(f"CREATE TEMP VIEW {view.name} AS {view.sql}")
-        return dict(database.execute(query).fetchall())
+    """Do the same count on the files of the published table."""
+    totals = Counter()
+    for row in stored_rows(folder, "traffic").to_pylist():
+        totals[row["progress"]] += row["messages"]
+    return totals
