@@ -38,7 +38,7 @@ from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRange
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.verdicts.publishing import publish_verdicts
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.frames import distinct_rows, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import MAX_LIMIT, distinct_values, rows_at_hand, to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import COUNT_MARKS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, Table
 from clwl_spark.tables import columns as c
@@ -196,9 +196,8 @@ def _count_rows_by_day(lake: Lake, times: TimeRanges) -> Counter[date]:
 def _stored_days(lake: Lake) -> Iterator[date]:
     """Yield the days that have rows in any published table, whatever the record says."""
     for table in DAY_TABLES:
-        for (day,) in distinct_rows(lake.read_or_empty(table.name), PUT_DATE):
-            if isinstance(day, date):
-                yield day
+        days = distinct_values(lake.read_or_empty(table.name), PUT_DATE, MAX_LIMIT)
+        yield from days.drop_null().to_pylist()
 
 
 def _batches(days: Iterable[date], sizes: Mapping[date, int]) -> Iterator[list[date]]:
