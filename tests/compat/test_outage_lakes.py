@@ -1,16 +1,20 @@
 """A lake that a release left in an outage continues, and its counts equal its detail."""
 
+from collections import Counter
+
 import duckdb
 import pytest
 from compat import release_hops, release_lake, release_outage
 from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
 from support.lakes.counted_progress import progress_of, stored_progress
+from support.lakes.lake_rows import stored_rows
 from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
 from clwl_spark.lakehouse.counts.reading import read_counts
+from clwl_spark.tables.backlogs import COUNT_KEY
 
 OUTAGES = RELEASES / "outages"
 WITHOUT_ENDINGS = ("4e7bed54", "5fe384c6")
@@ -66,9 +70,14 @@ def test_waits_that_an_upgrade_counted_twice_are_corrected_without_a_new_choice(
         steps = paths.select(["held_path_id", "step", "dest_qmgr", "ending_id"]).to_pylist()
         return sorted(held, key=str), sorted(steps, key=str), choices(folder)
 
+    def counted(folder, table):
+        totals = Counter()
+        for row in stored_rows(folder, table).to_pylist():
+            totals[tuple(map(row.get, COUNT_KEY))] += row["messages"]
+        return totals
+
     before = held_choices()
-    with pytest.raises(duckdb.Error, match="held_counts"):
-        stored_progress(folder)
+    assert counted(folder, "held_counts") - counted(folder, "path_counts")
     with cw.lake(folder, spark=spark) as lake:
         lake.upgrade()
         assert progress_of(lake) == right

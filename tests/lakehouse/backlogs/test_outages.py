@@ -14,6 +14,7 @@ from support.lakes.counted_progress import stored_progress
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs import release
 from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.runs.journal import open_journal, unreported_changes
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.reading import read_account
@@ -87,6 +88,7 @@ def test_a_release_that_is_killed_after_any_write_is_completed(spark, lake, day,
             with killed_after(write):
                 release.release_backlogs(copy.tables)
             release.release_backlogs(copy.tables)
+            publish_traffic(copy.tables, "")
             assert ends(copy) == {("arrived_late", "EAST"): 2}
             assert stored_progress(folder) == {"arrived_late": 2}
 

@@ -17,7 +17,7 @@
 -- column messages: Messages that used the plan
 -- column eliminated_messages: eliminated multiplied by messages: the rule's effect on traffic
 -- column whole_paths: As in plan_traffic
-WITH verdicts AS (
+WITH by_rule AS (
   SELECT
     c.plan_id,
     coalesce(l.place, 99) AS place,
@@ -38,7 +38,7 @@ falling AS (
     CAST(sum(rows_here) OVER (PARTITION BY plan_id ORDER BY place DESC) AS BIGINT) AS candidates,
     max(CASE WHEN rule NOT IN (0, 1, 2) THEN place END) OVER (PARTITION BY plan_id)
       AS deciding_place
-  FROM verdicts
+  FROM by_rule
 )
 SELECT
   f.plan_id,
