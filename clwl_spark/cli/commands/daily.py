@@ -385,7 +385,8 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
     # A morning's dumps can show the repair of yesterday's fault.
     latest = job_tool("fixes").LatestSnapshot.of(context)
     causes = replace(result.causes, result=latest.current_rows(result.causes.result))
-    return replace(result, causes=causes)
+    verdict = latest.current_verdict(result.period_verdict)
+    return replace(result, causes=causes, period_verdict=verdict)
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:

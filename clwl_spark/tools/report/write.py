@@ -35,6 +35,7 @@ from clwl_spark.tools.report.history import History, read_history, routed_ending
 from clwl_spark.tools.report.page import conformity_section, report_page
 from clwl_spark.tools.report.repairs import Status
 from clwl_spark.tools.report.traffic import PeriodTraffic, count_rejected, latest_snapshot
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 from clwl_spark.tools.shared.published_findings import period_verdict
 from clwl_spark.tools.what_if.grid_chart import report_grid
 
@@ -153,7 +154,8 @@ def _verdict_to_show(context: Context, of_job: PeriodVerdict | None) -> PeriodVe
     A job can fail on something that concerns no put of the period, such as today's snapshot.
     """
     if of_job and context.lake.leaves_out_puts:
-        return of_job  # The page has only the job's own puts.
+        # The page has only the job's own puts.
+        return LatestSnapshot.of(context).current_verdict(of_job)
     verdict = period_verdict(context)
     worst_first = list(Verdict)
     if of_job is None or worst_first.index(verdict.verdict) <= worst_first.index(of_job.verdict):

@@ -13,6 +13,7 @@ from clwl_spark.checks.channels import worst_channel_status
 from clwl_spark.errors import ClwlError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.questions.running import QueryResult
+from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.changes.apply import NO_EFFECT
@@ -25,6 +26,7 @@ from clwl_spark.routing.paths.network import open_network
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.tools.shared.fixes import (
     FixCheck,
     extract_commands,
@@ -85,6 +87,16 @@ class LatestSnapshot:
             fix = self.current_fix(finding.fix)
             current.append(finding if fix == finding.fix else replace(finding, fix=f"{fix}."))
         return current
+
+    def current_verdict(self, verdict: PeriodVerdict) -> PeriodVerdict:
+        """Bring the fixes for a period's undelivered messages up to date."""
+        findings = [
+            replace(finding, fix=self.current_fix(finding.fix))
+            if finding.kind == FindingKind.UNDELIVERED
+            else finding
+            for finding in verdict.findings
+        ]
+        return replace(verdict, findings=findings)
 
     def current_rows(self, result: QueryResult) -> QueryResult:
         """Bring the column `fix` of a question's answer up to date."""

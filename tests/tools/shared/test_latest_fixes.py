@@ -116,7 +116,7 @@ def test_only_the_rest_of_a_half_repaired_fault_is_advised(broken):
     assert "MAXDEPTH" not in advice
 
 
-def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark):
+def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark, tmp_path):
     with cw.lake(tutorial_lake(spark)) as lake:
         failed = lake.view("puts", **TUESDAY).where("progress = 'failed'").first()
         answers = [
@@ -128,6 +128,8 @@ def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark):
             text = answer.to_json()
             assert "XMIT.DEPOT1" in str(text)
             assert not re.search(r"ALTER QLOCAL\(XMIT.DEPOT1\) MAXDEPTH", str(text))
+        lake.report(tmp_path, **TUESDAY)
+    assert "MAXDEPTH(400)" not in (tmp_path / "report.html").read_text()
 
 
 @pytest.mark.usefixtures("spark")
