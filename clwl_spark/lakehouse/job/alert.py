@@ -12,14 +12,24 @@ from typing import Final
 import structlog
 
 from clwl_spark.errors import ClwlError, UsageError
-from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport
-from clwl_spark.routing.paths.verdicts import Assessment, Verdict
-from clwl_spark.rows import Row, optional_json
+from clwl_spark.lakehouse.validate.results import (
+    GateFinding,
+    GateVerdict,
+    Severity,
+    ValidationReport,
+)
+from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import Row, optional_json, pick
 from clwl_spark.spark.filesystem.locations import without_secrets
+from clwl_spark.tables.findings import FindingKind
 
 # Chat and paging services limit a message's size. The full lists are in --json and in the lake.
 _MAX_ITEMS: Final = 10
 _MAX_TEXT: Final = 2_000
+_FINDING_KEYS: Final = (
+    *("key", "kind", "severity", "since", "until", "host", "queue"),
+    *("actual", "lower_limit", "upper_limit", "unit"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,15 +65,12 @@ def alert_of_job(
     alert = Alert(
         document["verdict"],
         document["verdict_text"][:_MAX_TEXT],
-        findings=[
-            {**finding, "text": finding["text"][:_MAX_TEXT], "cause": finding["cause"][:_MAX_TEXT]}
-            for finding in document["findings"][:_MAX_ITEMS]
-        ],
+        findings=_failing_findings(document["findings"]),
         period=document["period"],
         progress=document["progress"],
         failures=[{**failure, "names": failure["names"][:_MAX_ITEMS]} for failure in failures],
         doubts=document["doubts"][:_MAX_ITEMS],
-        failed_gates=_failed_gates(validations),
+        failed_gates=_failed_gates(validations, document["verdict_text"]),
         error=_error_text(load_error) if load_error else None,
         report=document["report"],
     )
@@ -94,8 +101,26 @@ def alert_of_validation(command: str, lake: str, report: ValidationReport) -> No
     )
 
 
-def _failed_gates(validations: Sequence[ValidationReport]) -> list[Row]:
-    """Return the first gates that failed or could not be evaluated, without their rows."""
+def _failing_findings(findings: Sequence[Row]) -> list[Row]:
+    """Return the first findings that rule out an OK. The doubts have a key of their own."""
+    failing = [
+        finding
+        for finding in findings
+        if finding["severity"] in (Verdict.HARM, Verdict.UNKNOWN)
+        and not (finding["is_accepted"] or finding["kind"] == FindingKind.DOUBT)
+    ]
+    return [
+        pick(finding, _FINDING_KEYS)
+        | {name: finding[name][:_MAX_TEXT] for name in ("cause", "text")}
+        for finding in failing[:_MAX_ITEMS]
+    ]
+
+
+def _failed_gates(validations: Sequence[ValidationReport], job_text: str = "") -> list[Row]:
+    """Return the first gates that failed or could not be evaluated, without their rows.
+
+    The assertion that `job_text` quotes comes first.
+    """
     gates: list[Row] = []
     for validation in validations:
         for report in (validation, *validation.others):
@@ -107,19 +132,22 @@ def _failed_gates(validations: Sequence[ValidationReport]) -> list[Row]:
                     "validation_id": report.validation_id,
                     "failing": result.found.failing,
                     "error": result.found.error[:_MAX_TEXT] or None,
-                    **_verdict_of(result.found.assessment),
+                    **_verdict_of(result.found, job_text),
                 }
                 for result in (*report.broken, *report.having(GateVerdict.FAILED, Severity.ERROR))
             )
+    gates.sort(key=lambda gate: not (gate["verdict_text"] and gate["verdict_text"] in job_text))
     gates.sort(key=lambda gate: gate["verdict"] != Verdict.HARM)
     return gates[:_MAX_ITEMS]
 
 
-def _verdict_of(assertion: Assessment | None) -> Row:
+def _verdict_of(found: GateFinding, job_text: str) -> Row:
     """Return the verdict on an assertion, with its facts. Any other gate has neither."""
-    if assertion is None:
+    if found.assessment is None:
         return {"verdict": None, "verdict_text": None}
-    return {"verdict": assertion.verdict.value, "verdict_text": assertion.summary[:_MAX_TEXT]}
+    quoted = (each.text.removesuffix(".") for each in found.findings if each.text in job_text)
+    text = next(quoted, found.assessment.summary)
+    return {"verdict": found.assessment.verdict.value, "verdict_text": text[:_MAX_TEXT]}
 
 
 def _error_text(error: Exception) -> str:

@@ -181,7 +181,11 @@ def test_every_reader_has_the_jobs_verdict_and_figures(  # noqa: PLR0913, PLR091
 
     worst = document["findings"][0]
     assert (worst["kind"], worst["severity"], worst["actual"]) == (kind, verdict, figure)
-    assert (alert["verdict"], alert["findings"][0]) == (verdict, worst)
+    assert (alert["verdict"], alert["verdict_text"]) == (verdict, document["verdict_text"])
+    if kind == "doubt":
+        assert alert["doubts"][0]["size"] == figure
+    else:
+        assert alert["findings"][0].items() <= worst.items()
     of_pages = [page["episodes"][0]["findings"] for page in (report, explorer)]
     for findings in (stored(lake, "findings", day), *of_pages):
         (same,) = (each for each in findings if each["key"] == worst["key"])
