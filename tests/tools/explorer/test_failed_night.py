@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 def assert_tells_the_overload(page):
     verdict = region(page, "What happened").locator(".verdict.harm")
-    for words in ("LON1 got 480 messages", "(limit 400)", "because LON2 was unreachable"):
+    for words in ("LON1 got 480 messages", "(limit 400", "because LON2 was unreachable"):
         expect(verdict).to_contain_text(words)
     expect(page.locator(".days li")).to_have_text(["Mon 2 Nov ok", "Tue 3 Nov harm"])
     expect(page.locator(".episode")).to_have_count(1)

@@ -215,7 +215,7 @@ def test_a_period_decides_the_snapshot_on_every_tab_unless_one_is_chosen(tutoria
         assert f"napshot {TUESDAYS_LAST}" in text
     expect(region(page, "Queues")).to_contain_text("put-disabled")
 
-    page.get_by_label("Snapshot", exact=True).select_option("wednesday")
+    page.locator("#snapshot").select_option("wednesday")
     expect(page.locator("#banner")).to_contain_text("was not in force in the selected period")
     expect(region(page, "Queues")).not_to_contain_text("put-disabled")
     assert "since=2026-09-22" in page.url
