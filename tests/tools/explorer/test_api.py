@@ -185,7 +185,7 @@ def test_slow_and_failing_requests_do_not_stop_the_server(spark, tmp_path, monke
         release.wait()
         raise RuntimeError("internal detail")
 
-    monkeypatch.setattr(api, "whole_path_traffic", stuck)
+    monkeypatch.setattr(api, "period_traffic", stuck)
     monkeypatch.setattr("clwl_spark.tools.explorer.server._warm_up", lambda _: None)
     limits = RequestLimits(threads=2, queue=0, seconds=2)
     with served_lakes.serving(spark, tmp_path, limits=limits) as client:
