@@ -124,7 +124,7 @@ class Inquiry:
         It merges the names that are routed alike, such as those of dynamic reply queues. There
         could otherwise be a row for each message.
         """
-        refs = snapshot_catalog(self.lake).refs
+        refs = snapshot_catalog(self.lake, or_empty=True).refs
         # The classes of names come from the newest valid snapshot. Without one, nothing is merged.
         if not refs:
             return to_arrow
