@@ -91,7 +91,7 @@ def state_intents(lake: Lake, given: Sequence[IntentRows], feed: str) -> None:
         stated[intent.identity] = _joined(earlier, intent) if earlier else intent
 
     others = [intent for identity, intent in stored.items() if identity not in stated]
-    changes = []
+    changes: list[str] = []
     for intent in stated.values():
         old = stored.get(intent.identity)
         replaced = [other for other in others if _succeeds(intent, other, is_new=old is None)]
