@@ -241,7 +241,7 @@ def test_a_gates_finding_stays_until_that_gate_runs_again(lake):
 def test_a_day_is_unknown_until_its_new_puts_are_routed_and_checked(lake):
     before = verdicts(lake)
     lake.ingest(topology(SATURDAY), as_of="at")
-    lake.load(puts(SATURDAY, count=400, minutes=0.5), feed="orders", period=SATURDAY)
+    lake.load_frame(puts(SATURDAY, count=400, minutes=0.5), feed="orders", period=SATURDAY)
     assert verdicts(lake) == {**before, SATURDAY: "unknown"}
     lake.route()
     assert verdicts(lake) == {**before, SATURDAY: "unknown"}
