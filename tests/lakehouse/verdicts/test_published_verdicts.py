@@ -245,7 +245,7 @@ def test_a_day_is_unknown_until_its_new_puts_are_routed_and_checked(lake):
     assert verdicts(lake) == {**before, SATURDAY: "unknown"}
     lake.route()
     assert verdicts(lake) == {**before, SATURDAY: "unknown"}
-    lake.validate(outcomes=True, since=SATURDAY)
+    lake.validate(outcomes=True, since=str(SATURDAY))
     assert verdicts(lake) == {**before, SATURDAY: "harm"}
 
 
