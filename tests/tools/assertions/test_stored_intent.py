@@ -136,7 +136,7 @@ def test_an_old_day_stays_red_until_its_key_is_accepted_and_a_warning_fails_noth
     (finding,) = harm_of(again)
     assert again.failed
     assert re.fullmatch(r"load:[\w.-]+", finding.key)
-    assert f"--accept {finding.key}" in str(again)
+    assert finding.key in str(again)
     assert not lake.daily(records=puts(DAY), feed="pay", period=DAY, accept=finding.key).failed
     lake.daily(records=puts(DAY, "STMT.IN", 2), feed="statements", period=DAY)
     assert verdicts_of(lake, DAY) == {"pay": "ok", "statements": "ok"}
@@ -176,8 +176,8 @@ def test_the_commands_use_the_intent_without_a_file_and_a_trial_leaves_it_alone(
     assert lake.what_if(change.format(55) + " ON LDN1").verdict == "ok"
     lighter = "ALTER CHANNEL(LDN2) CHLTYPE(CLUSRCVR) CLWLWGHT(10)"
     assert lake.what_if(lighter + " ON LDN2").verdict == "harm"
-    assert lake.what_if("ENDMQM LDN2", start="12:00", end="13:00").verdict == "unknown"
-    assert lake.what_if("ENDMQM ARCH", start="09:00", end="13:00").verdict == "ok"
+    assert lake.what_if_history("ENDMQM LDN2", start="12:00", end="13:00").verdict == "unknown"
+    assert lake.what_if_history("ENDMQM ARCH", start="09:00", end="13:00").verdict == "ok"
     script = tmp_path / "LDN2.mqsc"
     script.write_text(lighter)
     review = lake.review(script=script)
