@@ -251,9 +251,15 @@ class InMemoryPlans:
         """Copy plans from another source, such as a lake, unless they are here already."""
         with self._lock:
             new_ids = sorted(set(plan_ids) - self._plan_ids())
-            if new_ids:
-                for table in (ROUTE_CANDIDATES.name, ROUTE_PLANS.name):
-                    self.tables.add_rows(table, source.in_memory(table, c.PLAN_ID, new_ids))
+            if not new_ids:
+                return
+            plans = source.in_memory(ROUTE_PLANS.name, c.PLAN_ID, new_ids)
+            # A kill can leave candidates without their plan. Planning it would then repeat them.
+            found_ids = plans[c.PLAN_ID].to_pylist()
+            if found_ids:
+                candidates = source.in_memory(ROUTE_CANDIDATES.name, c.PLAN_ID, found_ids)
+                self.tables.add_rows(ROUTE_CANDIDATES.name, candidates)
+                self.tables.add_rows(ROUTE_PLANS.name, plans)
 
     def facts(
         self,

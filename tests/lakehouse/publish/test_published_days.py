@@ -8,7 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from deltalake import DeltaTable
-from support.lakes.lake_rows import stored_rows
+from support.lakes.lake_rows import rows_of, stored_rows
 
 import clwl_spark as cw
 
@@ -198,3 +198,13 @@ def test_a_period_that_cuts_ten_minutes_has_only_its_own_puts(lake):
         assert lake.sql(query, **period).collect()[0][0] == 3
         assert lake.sql(query, until=TUESDAY).collect()[0][0] is None
         assert lake.sql(query, since=TUESDAY).collect()[0][0] == 6
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_kill_between_candidates_and_their_plans_stores_none_twice(spark, folder, tmp_path):
+    # The last plans are those of the messages that waited.
+    last = [file for file in commits(folder) if file.parent.parent.name == "route_candidates"][-1]
+    killed = as_of(folder, last, tmp_path / "killed")
+    cw.lake(killed, spark=spark).route()
+    assert rows_of(killed, "route_candidates") == rows_of(folder, "route_candidates")
