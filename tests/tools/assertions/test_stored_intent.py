@@ -182,7 +182,7 @@ def test_the_commands_use_the_intent_without_a_file_and_a_trial_leaves_it_alone(
     script.write_text(lighter)
     review = lake.review(script=script)
     assert review.verdict == "harm"
-    (key,) = set(re.findall(r'"(assertion:[^"]+)"', json.dumps(review.to_json())))
+    (key,) = set(re.findall(r'"(assertion:load-qmgr-LDN1[^"]+)"', json.dumps(review.to_json())))
     assert "%" not in key
     assert lake.review(script=script, accept=key).verdict == "ok"
 
