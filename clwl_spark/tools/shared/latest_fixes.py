@@ -22,7 +22,9 @@ from clwl_spark.routing.paths.changes.operations import NothingHitError
 from clwl_spark.routing.paths.changes.rows import ChangedRow
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import open_network
+from clwl_spark.routing.paths.queues import queue_rejection
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
@@ -132,27 +134,38 @@ def _latest_paths(context: Context, unless: str | None) -> Paths | None:
 def _try_commands(paths: Paths, commands: Sequence[str], *, follows_puts: bool) -> _Trial:
     snapshot = f"snapshot {paths.network.snapshot_id}"
     left = [command for command in commands if not _is_made(paths, command)]
+    made = [command for command in commands if command not in left]
+    refusals = [*filter(None, (_refusal_despite(paths, command) for command in made))]
+    if refusals:
+        details = "; ".join(refusal.detail for refusal in refusals)
+        fixes = "; ".join(refusal.fix for refusal in refusals)
+        why = f"The limit has been raised since, but in {snapshot}, {details}."
+        return _Trial([*left, *extract_commands(paths.network, fixes)], why)
     if commands and not left:
         return _Trial((), f"This is already repaired in {snapshot}.")
-    why = f"Part of this is already repaired in {snapshot}." if len(left) < len(commands) else ""
-    if not (left and follows_puts):
-        return _Trial(left, why)
+    why = f"Part of this is already repaired in {snapshot}." if made else ""
+    objection = _objection(paths, left) if left and follows_puts else ""
+    return _Trial((), objection) if objection else _Trial(left, why)
+
+
+def _objection(paths: Paths, commands: Sequence[str]) -> str:
+    """Return a sentence on why the commands should not be run in this snapshot; blank if none."""
+    snapshot = f"snapshot {paths.network.snapshot_id}"
     try:
-        comparison = Effect(paths, paths_after_commands(paths, left).network).comparison()
+        comparison = Effect(paths, paths_after_commands(paths, commands).network).comparison()
     except ClwlError:
         # MQ rejects the commands too, or only their effect is not simulated.
-        return _Trial(left, why)
+        return ""
     if comparison.new_harm:
-        harm = comparison.assessment.summary
-        return _Trial((), f"The usual fix would do harm in {snapshot}: {harm}")
+        return f"The usual fix would do harm in {snapshot}: {comparison.assessment.summary}"
 
     # The fault can have been repaired elsewhere. Another queue of the missing name would then take
     # the messages of the real one, although none would fail.
-    defines = any(command.startswith("DEFINE") for command in left)
+    defines = any(command.startswith("DEFINE") for command in commands)
     moved = [change.before for change in comparison.changes if change.is_changed]
     if defines and moved and not any(flow.problems for flow in moved):
-        return _Trial((), f"This is already repaired in another way in {snapshot}.")
-    return _Trial(left, why)
+        return f"This is already repaired in another way in {snapshot}."
+    return ""
 
 
 def _is_made(paths: Paths, command: str) -> bool:
@@ -174,6 +187,19 @@ def _is_made(paths: Paths, command: str) -> bool:
     except ClwlError as error:
         return isinstance(error, NothingHitError) and str(error) == NO_EFFECT
     return any(map(_lowers_a_limit, Effect(paths, changed).differences))
+
+
+def _refusal_despite(paths: Paths, command: str) -> Ending | None:
+    """Return why a queue is full again, although it has the depth that a command is to give it."""
+    from clwl_spark.routing.paths.changes import parser  # noqa: PLC0415
+
+    change = parser.parse_change(command)
+    if not isinstance(change, parser.DefinitionChange) or change.command.kind != "queue":
+        return None
+    name = change.command.name
+    if "MAXDEPTH" not in change.command.attributes or not paths.network.queue(change.on, name):
+        return None
+    return queue_rejection(paths.network, change.on, name, length=0)
 
 
 def _lowers_a_limit(row: ChangedRow) -> bool:

@@ -29,7 +29,7 @@ PUTS = {
 }
 
 
-def estate(spark, *, is_repaired):
+def estate(spark, *, is_repaired, later_depth=900):
     def either(broken, repaired):
         return repaired if is_repaired else broken
 
@@ -64,7 +64,7 @@ def estate(spark, *, is_repaired):
         spark,
         *(host, app, bank, member("FAR", "DEFINE QLOCAL(BEHIND) CLUSTER(K)")),
         shown("APP", "CHSTATUS", far),
-        shown("HOST", "QSTATUS", f"QUEUE(FULL) TYPE(QUEUE) CURDEPTH({either(200, 900)})"),
+        shown("HOST", "QSTATUS", f"QUEUE(FULL) TYPE(QUEUE) CURDEPTH({either(200, later_depth)})"),
     )
     return Paths(network)
 
@@ -104,16 +104,23 @@ def test_no_command_is_advised_once_the_fault_is_repaired(broken, repaired, kind
     assert "runmqdlq" in advice
 
 
+def test_a_queue_that_is_full_again_is_not_called_repaired(spark, broken):
+    refilled = estate(spark, is_repaired=True, later_depth=50_000)
+    advice = LatestSnapshot(lambda: refilled).current_fix(fix_for(broken, "full"))
+    assert "CURDEPTH(50000)" in advice
+    assert re.findall(r"ALTER QLOCAL.FULL. MAXDEPTH.(\d+)", advice) == ["100000"]
+
+
 def test_no_queue_is_defined_for_a_name_that_now_resolves(repaired):
     advice = LatestSnapshot(lambda: repaired).current_fix("DEFINE QLOCAL(PRIVATE) on APP")
     assert not extract_commands(repaired.network, advice)
 
 
 def test_only_the_rest_of_a_half_repaired_fault_is_advised(broken):
-    fix = f"{fix_for(broken, 'put-disabled')}, and ALTER QLOCAL(FULL) MAXDEPTH(100) on HOST"
+    fix = f"{fix_for(broken, 'put-disabled')}, and ALTER QLOCAL(SMALL) MAXMSGL(100) on HOST"
     advice = LatestSnapshot(lambda: broken).current_fix(fix)
     assert "PUT(ENABLED)" in advice
-    assert "MAXDEPTH" not in advice
+    assert "MAXMSGL" not in advice
 
 
 def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark, tmp_path):
