@@ -57,7 +57,7 @@ def _one_of_each_kind(failures: Sequence[EndingCount], lake: TableSource) -> lis
     It needs an MQ reason code, and its put and its snapshot must be known. The examples are sorted
     by snapshot, so that each snapshot is opened once.
     """
-    valid_snapshot_ids = {ref.snapshot_id for ref in snapshot_catalog(lake).refs}
+    valid_snapshot_ids = {ref.snapshot_id for ref in snapshot_catalog(lake, or_empty=True).refs}
     example_by_kind = {
         _kind(failure.ending): failure
         for failure in failures
