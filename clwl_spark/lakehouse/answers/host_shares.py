@@ -162,7 +162,8 @@ class DayShares:
         stretch = self.stretches.get(chooser)
         plans = [self.plans.get(choice.step[c.PLAN_ID]) for choice in relevant]
         queues = [plan.row[c.RESOLVED_OBJECT] for plan in plans if plan]
-        any_queue = max(filter(None, [*queues, stretch and stretch.any_queue]), default=None)
+        earlier_queue = stretch.any_queue if stretch else None
+        any_queue = max(filter(None, [*queues, earlier_queue]), default=None)
 
         parts: list[_Part] = []
         for snapshot_id in sorted(by_snapshot, key=snapshots.order):

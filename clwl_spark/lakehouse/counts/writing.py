@@ -150,9 +150,9 @@ def _times_of(counts: DataFrame | pa.Table | None) -> TimeRanges:
     """Return the buckets that have rows in some counts."""
     if counts is None:
         return NEVER
-    if isinstance(counts, DataFrame):
-        counts = to_arrow(counts.select(c.PUT_TIME).distinct())
-    starts = counts[c.PUT_TIME].cast(pa.int64()).unique().drop_null()
+    is_frame = isinstance(counts, DataFrame)
+    rows: pa.Table = to_arrow(counts.select(c.PUT_TIME).distinct()) if is_frame else counts
+    starts = rows[c.PUT_TIME].cast(pa.int64()).unique().drop_null()
     return whole_buckets(starts.to_pylist())
 
 

@@ -12,7 +12,7 @@ from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.routing.paths.verdicts import Verdict
-from clwl_spark.rows import group_by
+from clwl_spark.rows import group_by, pick
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import GATE_FINDINGS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -43,7 +43,7 @@ def read_gate_findings(lake: Lake) -> list[StoredFinding]:
     if lake.memory is not None:
         return []
     stored = [
-        StoredFinding(*(row[name] for name in _ORIGIN), PeriodFinding.from_row(row))
+        StoredFinding(**pick(row, _ORIGIN), finding=PeriodFinding.from_row(row))
         for row in lake.in_memory(GATE_FINDINGS.name).to_pylist()
     ]
     if not any(each.snapshot_id for each in stored):

@@ -161,7 +161,7 @@ def find_remedy(
     trials = _make_trials(search, try_weights, has_order=traced.has_order)
     best = max(trials, key=lambda trial: _merit(trial, search))
 
-    weights = [
+    weights: list[Row] = [
         {c.DEST_QMGR: host, c.CHANNEL: channel, c.CLWLWGHT: old, "advised": new}
         for (host, channel), old, new in zip(headroom.channels, current, best.weights, strict=True)
         if (host, channel) in traced.own_channels or old != new

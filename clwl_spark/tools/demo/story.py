@@ -84,9 +84,10 @@ def _job_of(day: str) -> daily.DailyOptions:
 def _sum_of(runs: Sequence[RunSummary]) -> RunSummary:
     """Return the last run, with the counts of all."""
     counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
+    sums: dict[str, Any] = {name: sum(getattr(run, name) for run in runs) for name in counts}
     return replace(
         runs[-1],
-        **{name: sum(getattr(run, name) for run in runs) for name in counts},
+        **sums,
         by_reason=dict(sum((Counter(run.by_reason) for run in runs), Counter[str]())),
         snapshots=[snapshot for run in runs for snapshot in run.snapshots],
     )

@@ -31,7 +31,7 @@ def busiest_shares(lake: Lake) -> list[Row]:
         .withColumn("total", F.sum(WEIGHT).over(Window.partitionBy(*chooser)))
         .orderBy(F.desc("total"), *chooser, "host", F.desc(WEIGHT), c.REASON)
     )
-    return to_arrow(sums.limit(_MAX_ROWS)).to_pylist()
+    return list(to_arrow(sums.limit(_MAX_ROWS)).to_pylist())
 
 
 def busiest_publications(lake: Lake) -> list[Row]:
@@ -44,4 +44,4 @@ def busiest_publications(lake: Lake) -> list[Row]:
         .agg(F.sum(WEIGHT).alias(WEIGHT))
         .orderBy(F.desc(WEIGHT), *keys)
     )
-    return to_arrow(sums.limit(_MAX_ROWS)).to_pylist()
+    return list(to_arrow(sums.limit(_MAX_ROWS)).to_pylist())

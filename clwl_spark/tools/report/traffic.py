@@ -43,7 +43,7 @@ def busiest_puts(context: Context) -> list[Row]:
         put = (c.QMGR, c.OBJECT_NAME, c.OBJECT_TYPE, c.OBJECT_QMGR)
         messages = F.round(F.sum(WEIGHT)).cast("bigint").alias(WEIGHT)
         sums = period_frame(context.lake, TRAFFIC).groupBy(*put).agg(messages)
-        return to_arrow(sums.orderBy(F.desc(WEIGHT), *put).limit(_MAX_PUTS)).to_pylist()
+        return list(to_arrow(sums.orderBy(F.desc(WEIGHT), *put).limit(_MAX_PUTS)).to_pylist())
 
     return context.cached("busiest puts", VERDICT_TABLES, read)
 

@@ -226,7 +226,8 @@ def _paths_using(
                 selected.add(path_id)
                 if meetings is not None:
                     target = path[0][c.OBJECT_NAME]
-                    meetings[target] = min(step[HOP], meetings.get(target, step[HOP]))
+                    hop: int = step[HOP]
+                    meetings[target] = min(hop, meetings.get(target, hop))
     for path_id, path in paths.items() if meetings else ():
         # `happens` is false for the hops that only show where a stopped message's route leads.
         hops = [step[HOP] for step in path if step[HAPPENS]]

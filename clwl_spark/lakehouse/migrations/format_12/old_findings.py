@@ -150,7 +150,7 @@ def _result(row: Row, failures: Sequence[Row], zone: tzinfo) -> GateResult:
         error=row[c.ERROR] or "",
         findings=tuple(_breach(row["gate"], failure, zone) for failure in breaches),
     )
-    texts = {"title": row["title"] or "", "why": "", "remedy": row["remedy"] or ""}
+    texts: Row = {"title": row["title"] or "", "why": "", "remedy": row["remedy"] or ""}
     return GateResult(row["gate"], row["suite"], "", Severity.ERROR, found, "", 0.0, **texts)
 
 
