@@ -22,6 +22,7 @@ from clwl_spark.mq.text.lists import among
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.input_files import Sources, parse_each_file
+from clwl_spark.snapshots.status_tables import NOT_COMBINED
 from clwl_spark.spark.filesystem.locations import source_name
 from clwl_spark.tables import STATUS_TABLES
 
@@ -84,10 +85,9 @@ def _reject_status_tables(files_by_table: Mapping[str, Sequence[Path]], definiti
     """If such a table were skipped, a channel that is down would count as running."""
     for table in among(STATUS_TABLES, files_by_table):
         raise IngestError(
-            f"{source_name(files_by_table[table][0])} is a table of channel status, which cannot "
-            f"be combined with MQ's own definitions, such as {source_name(definitions)}. Supply "
-            "the status as the output of DISPLAY CHSTATUS(*) ALL or as scrapes, or the "
-            "definitions as tables too. To do without that status, move the table"
+            f"{source_name(files_by_table[table][0])} is a table of channel status, and "
+            f"{source_name(definitions)} has MQ's own definitions. {NOT_COMBINED}. To do without "
+            "that status, move the table"
         )
 
 

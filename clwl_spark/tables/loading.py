@@ -124,8 +124,8 @@ LOADS: Final = Table(
         ),
         text(
             SENDERS,
-            "Internal: for a feed, each sender's puts by half hour and the columns that it fills, "
-            "as JSON",
+            "Internal: for a table of puts, each sender's puts by half hour and the columns that "
+            "it fills, as JSON",
             optional=True,
         ),
     ),
@@ -146,7 +146,7 @@ LOAD_PROBLEMS: Final = Table(
             "rows may have been deleted before they were loaded; SKIPPED = rows that were taken "
             "for loaded puts may be new. INHERITED = `clwl upgrade` found a fault that it could "
             "not repair. EMPTY = a feed's delivery has no puts for this time. MULTIPLIED = nearly "
-            "all rows occur several times; LOST_COLUMN = a feed's puts lack a column that they had",
+            "all rows occur several times; LOST_COLUMN = puts lack a column that earlier ones had",
         ),
         text(FILE, "File name, as given"),
         text(CONTENT, "As in loads"),

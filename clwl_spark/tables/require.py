@@ -34,7 +34,7 @@ _ACCEPTED_TYPES: Final = {
     "binary": "binary|string",
 }
 """Declared type -> a pattern of the types that other programs may write it in."""
-_FLAGGED_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.OPEN_ID, c.GROUP_ID)
+_FLAGGED_COLUMNS: Final = (c.PUT_SEQ, c.PUT_TIME, c.OPEN_ID, c.GROUP_ID, c.MSG_LENGTH)
 """The columns in which an unreadable cell must not be mistaken for a missing value."""
 
 

@@ -179,6 +179,14 @@ def test_route_neither_ignores_a_count_nor_merges_rows_that_differ(topology):
         cw.route(messages, topology, fields={"count": "size"})
 
 
+def test_route_rejects_a_length_that_it_cannot_read(topology):
+    put = {"qmgr": "APP", "object_name": "IN", "put_time": "2026-07-14T12:00:00Z"}
+    messages = pd.DataFrame(put | {"put_seq": [1, 2, 3], "msg_length": ["1200", "1,200", None]})
+    outcomes = cw.route(messages, topology, hops=0).orderBy("put_seq").collect()
+    assert [row.error for row in outcomes] == [None, "BAD_NUMBER", None]
+    assert outcomes[0].msg_length == 1200
+
+
 def test_a_put_with_an_id_counts_once_in_a_batch_without_numbers(topology):
     ids = ["A-1", "A-1", "A-2", "unknown", "unknown", None, None]
     put = {"qmgr": "APP", "object_name": "IN", "put_time": "2026-07-14T12:00:00Z"}

@@ -21,8 +21,8 @@ class UnloadOptions(Options):
         "FILE_OR_ID",
         "Files or folders that were loaded, or load IDs from the table loads. FEED@PERIOD, such "
         "as orders@2026-09-22, is a feed's period, with its dates in the lake's time zone. "
-        "The ID of a problem, "
-        "which a doubt names, dismisses that problem and removes no put.",
+        "FEED@end states that a feed has ended, and the ID of a problem, which a doubt names, "
+        "dismisses that problem. Neither removes a put.",
         default=REQUIRED,
         kind=list[str],
     )

@@ -5,9 +5,10 @@ microseconds.
 """
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import chain
 from typing import NamedTuple
 
 import pyarrow.compute as pc
@@ -21,11 +22,12 @@ from clwl_spark.lakehouse.counts.held import has_held
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.saves import read_saves
 from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot_catalog
-from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_EVENTS, STATUS_TABLES
+from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_EVENTS, STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     FAILS_NEXT,
@@ -65,7 +67,7 @@ class Basis:
     """The evidence behind a period's predictions. Times are in microseconds.
 
     Attributes:
-        captured_at: when the channel status in effect at the last put was taken, if there is one.
+        captured_at: when the channel status was last polled up to the last put, if it ever was.
         last_event: the time of the latest event that has changed that capture.
         earlier_waiting: messages from before the period that still wait.
         earlier_failed: those that failed when they were released under its snapshots.
@@ -149,9 +151,14 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     # Each event that changes a capture starts a patch, whose `root` is that capture.
     root = captures[-1].snapshot_id
     patches = catalog.refs_for(name for name, patch in lake.patches().items() if patch.root == root)
+    polls = (
+        _status_captured_at(lake, captures),
+        _last_scrape(lake, period.last_put),
+        *_repeated_polls(lake, root, last_put),
+    )
     basis = Basis(
         last_put,
-        captured_at=_status_captured_at(lake, captures) or _last_scrape(lake, period.last_put),
+        captured_at=max(filter(None, polls), default=None),
         last_event=patches[-1].valid_from if patches else None,
         trust=trust,
         first_capture=_first_capture_after(catalog, first_put),
@@ -169,6 +176,17 @@ def _last_scrape(lake: Lake, last_put: datetime) -> int | None:
     earlier = (times[: bisect_right(times, last_put)] for times in scrape_times(lake).values())
     last = max((times[-1] for times in earlier if times), default=None)
     return optional_epoch_micros(last)
+
+
+def _repeated_polls(lake: Lake, snapshot_id: str, last_put: int) -> Iterator[int]:
+    """Yield the times of recorded polls up to a put. One that shows no change has no snapshot."""
+    names = [c.TABLE, "captured_at"]
+    rows = lake.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [snapshot_id], names=names)
+    of_tables = rows.filter(pc.field(c.TABLE).isin(STATUS_TABLES))["captured_at"].drop_null()
+    saves = chain.from_iterable(read_saves(lake).values())
+    of_files = (save.time for save in saves if save.has_zone)
+    times = chain(map(to_epoch_micros, of_tables.to_pylist()), of_files)
+    return (time for time in times if time <= last_put)
 
 
 def _status_captured_at(lake: Lake, captures: Sequence[SnapshotHead]) -> int | None:

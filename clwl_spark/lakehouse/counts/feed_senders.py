@@ -1,7 +1,7 @@
-"""What each sender of a feed has delivered: its puts by half hour, and the columns that it fills.
+"""What each sender has delivered: its puts by half hour, and the columns that it fills.
 
-Each delivery stores this in its row of `loads`. So a feed is compared with its earlier weeks
-without reading their messages.
+Each delivery and each table of puts stores this in its row of `loads`. So an input is compared with
+the earlier weeks without reading their messages.
 """
 
 import json
@@ -21,6 +21,11 @@ from clwl_spark.tables.timestamps import DAY, HOUR, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 HALF_HOUR: Final = HOUR // 2
+WATCHED: Final = (
+    c.OBJECT_TYPE, c.OBJECT_QMGR, c.BIND, c.OPEN_ID, c.GROUP_ID, c.VIA, c.SCOPE, c.PERSISTENT,
+    c.MSG_LENGTH,
+)  # fmt: skip
+"""The optional columns that decide where a put goes, or whether it arrives."""
 
 
 class Sender(NamedTuple):
@@ -30,25 +35,27 @@ class Sender(NamedTuple):
         first: the half hour of its first put, counted from 1970 in UTC.
         puts: the number of its puts in each half hour from `first` on.
         columns: the optional columns that its puts are expected to have.
+        filled: for the other columns that some puts have, the number of those, as in `puts`.
     """
 
     first: int
     puts: Sequence[int]
     columns: Sequence[str]
+    filled: Mapping[str, Sequence[int]]
 
     @classmethod
     def of(cls, by_half_hour: Mapping[int, int], columns: Iterable[str]) -> "Sender":
         """Build it from the numbers of the half hours that have puts."""
         half_hours = range(min(by_half_hour), max(by_half_hour) + 1)
         puts = [by_half_hour.get(half_hour, 0) for half_hour in half_hours]
-        return cls(half_hours.start, puts, sorted(columns))
+        return cls(half_hours.start, puts, sorted(columns), {})
 
 
 def senders_to_text(senders: Mapping[str, Sender]) -> str:
     return json.dumps(senders, separators=(",", ":"), sort_keys=True)
 
 
-def _senders_of(load: Row) -> dict[str, Sender]:
+def senders_of(load: Row) -> dict[str, Sender]:
     return {qmgr: Sender(*cells) for qmgr, cells in json.loads(load[SENDERS]).items()}
 
 
@@ -60,7 +67,7 @@ def expected_columns(
     expected: dict[str, Sequence[str]] = {}
     earlier = (load for load in loads if load[SINCE] <= start)
     for load in sorted(earlier, key=itemgetter(SINCE), reverse=True):
-        senders = _senders_of(load)
+        senders = senders_of(load)
         expected |= {qmgr: senders[qmgr].columns for qmgr in wanted & senders.keys()}
         wanted -= senders.keys()
         if not wanted:
@@ -101,7 +108,7 @@ def read_feed_volume(loads: Iterable[Row], since: datetime, zone: tzinfo) -> Fee
             continue
         delivered |= current & TimeRanges.during(TimeSpan(None, load[c.LOADED_AT]))
         start = to_epoch_micros(load[SINCE])
-        for qmgr, sender in _senders_of(load).items():
+        for qmgr, sender in senders_of(load).items():
             for half_hour, count in enumerate(sender.puts, sender.first):
                 time = max(half_hour * HALF_HOUR, start)
                 if count and any(first <= time < end for first, end in current.ranges):

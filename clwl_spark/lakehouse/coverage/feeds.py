@@ -51,7 +51,7 @@ _DAYS_OF_A_SCHEDULE: Final = 3
 _HOLE_PROBLEMS: Final = (LoadProblem.EMPTY.value, LoadProblem.REPLACING.value)
 
 
-class _FeedTimes(NamedTuple):
+class FeedTimes(NamedTuple):
     """What a feed has delivered, among the times that have not expired.
 
     Attributes:
@@ -59,6 +59,8 @@ class _FeedTimes(NamedTuple):
         empty: the days that were delivered without a put, and are holes.
         quiet: the days on which it need not have puts.
         newest_start: that of its newest period; None if all were unloaded.
+        busy_days: the days on which it has delivered puts.
+        day_offset: how long after midnight its days begin, in microseconds.
     """
 
     delivered: TimeRanges
@@ -67,15 +69,17 @@ class _FeedTimes(NamedTuple):
     half_replaced: TimeRanges
     quiet: TimeRanges
     newest_start: datetime | None
+    busy_days: set[date]
+    day_offset: int
 
 
 def feed_periods(context: Context) -> Iterator[SourcePeriod]:
     """Yield the covered periods and the holes of each feed."""
-    for feed, times in _read_feed_times(context).items():
+    for feed, times in read_feed_times(context).items():
         yield from _periods_of(feed, times, context.zone)
 
 
-def _read_feed_times(context: Context) -> dict[str, _FeedTimes]:
+def read_feed_times(context: Context) -> dict[str, FeedTimes]:
     """Return the times of each feed, by the settings of its last job."""
     lake = context.for_all_time().lake
     problems = lake.in_memory(LOAD_PROBLEMS.name, c.KIND, _HOLE_PROBLEMS).to_pylist()
@@ -101,7 +105,7 @@ def feed_loads(lake: Lake) -> dict[str, list[Row]]:
 
 def _feed_times(
     context: Context, loads: Sequence[Row], problems: Sequence[Row], kept: TimeRanges
-) -> _FeedTimes:
+) -> FeedTimes:
     """Divide one feed's `kept` times. `problems` are its `_HOLE_PROBLEMS`."""
     zone = context.zone
     current = _not_unloaded(loads)
@@ -124,13 +128,15 @@ def _feed_times(
     quiet |= shifted(quiet, offset)
     empty = _empty_days(empty_problems, quiet, zone) & kept
     allowed = _short_runs(empty, without_puts | (gaps & quiet), context.settings.max_empty_days)
-    return _FeedTimes(
+    return FeedTimes(
         delivered,
         gaps=gaps & ~quiet,
         empty=empty & ~allowed,
         half_replaced=times_of_rows(by_kind.get(LoadProblem.REPLACING, ())) & kept,
         quiet=quiet | allowed,
         newest_start=max((load[loading.SINCE] for load in current), default=None),
+        busy_days=busy_days,
+        day_offset=offset,
     )
 
 
@@ -175,7 +181,7 @@ def _short_runs(empty: TimeRanges, silent: TimeRanges, most_days: int) -> TimeRa
     return allowed
 
 
-def _periods_of(feed: str, times: _FeedTimes, zone: tzinfo) -> Iterator[SourcePeriod]:
+def _periods_of(feed: str, times: FeedTimes, zone: tzinfo) -> Iterator[SourcePeriod]:
     for since, until in limits_of(times.delivered & ~times.empty & ~times.half_replaced):
         yield SourcePeriod(SourceKind.FEED, feed, since, until)
     for since, until in limits_of(times.half_replaced):
@@ -252,13 +258,13 @@ def _empty_days(problems: Sequence[Row], quiet: TimeRanges, zone: tzinfo) -> Tim
 
 def may_be_empty(context: Context, feed: str, times: TimeRanges) -> bool:
     """Return whether a feed need not have puts at any of some times."""
-    return not times & ~_read_feed_times(context)[feed].quiet
+    return not times & ~read_feed_times(context)[feed].quiet
 
 
 def allowed_empty_days(context: Context) -> Iterator[tuple[date, str]]:
     """Yield the days that a feed has delivered and need not have puts on, each with that feed."""
     if context.lake.in_memory(LOAD_PROBLEMS.name, c.KIND, [LoadProblem.EMPTY.value]).num_rows:
-        for feed, times in _read_feed_times(context).items():
+        for feed, times in read_feed_times(context).items():
             days = whole_days(times.delivered & times.quiet, context.zone)
             yield from ((day, feed) for day in sorted(days_in(days, context.zone)))
 

@@ -25,6 +25,7 @@ class _Schedule(BaseModel):
     status_lists_only_trouble: bool
     volume_quiet_days: tuple[Annotated[date | str, Field(union_mode="left_to_right")], ...]
     max_empty_days: int
+    feed_delay: timedelta
 
 
 def store_schedule(context: Context, feed: str = "") -> None:

@@ -34,11 +34,11 @@ from clwl_spark.lakehouse.coverage.pauses import (
 )
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod, times_of
 from clwl_spark.lakehouse.coverage.status_files import overdue_saves
-from clwl_spark.lakehouse.ingest.status_saves import read_saves
 from clwl_spark.lakehouse.ingest.table_states import Absence
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState
+from clwl_spark.lakehouse.stored_snapshots.saves import read_saves
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.default_view import LAST_KNOWN_STATUS
 from clwl_spark.snapshots.table_source import column_tuples

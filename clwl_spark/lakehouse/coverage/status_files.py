@@ -16,8 +16,8 @@ from clwl_spark.lakehouse.coverage.pauses import (
     Overdue,
     overdue_pauses,
 )
-from clwl_spark.lakehouse.ingest.status_saves import Save
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
+from clwl_spark.lakehouse.stored_snapshots.saves import Save
 from clwl_spark.settings import Settings
 from clwl_spark.tables.timestamps import DAY, HOUR, MINUTE, to_epoch_micros
 

@@ -28,6 +28,7 @@ from clwl_spark.lakehouse.stored_snapshots.capture_time import files_time
 from clwl_spark.snapshots.archive.selection import newest_sources
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
+from clwl_spark.snapshots.status_tables import NOT_COMBINED
 from clwl_spark.snapshots.store_copies import local_copies
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -45,8 +46,9 @@ def ingest_files(context: Context, captures: Captures, options: TableOptions) ->
             return ingest_tables(context, captures, options, delivery).summary
     if options.inputs or options.fields or options.ignore:
         raise UsageError(
-            "--topology-table, --as-of, --topology-map and --ignore-columns apply only to tables, "
-            "such as queues.csv. Leave them out for MQ's own output, --base and standard input"
+            "--topology-table, --as-of, --topology-map and --ignore-columns are for a topology "
+            "that consists only of tables, such as queues.csv. Leave them out for MQ's own output, "
+            f"--base and standard input. {NOT_COMBINED}"
         )
     if name is None:
         if settings.base or settings.valid_from or is_piped:

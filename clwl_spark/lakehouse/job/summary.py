@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.summary.reading import (
     find_doubts,
     read_account,
 )
+from clwl_spark.lakehouse.summary.stopped_feeds import FEED_END
 from clwl_spark.lakehouse.summary.stored import store_doubts, stored_doubts, unjudged_before
 from clwl_spark.lakehouse.summary.tolerance import store_first_causes
 from clwl_spark.lakehouse.verdicts.doubts import feed_of
@@ -199,13 +200,16 @@ def _concerns(doubt: Doubt, feed: FeedPeriod | None, changes: Changes) -> bool:
     owner = feed_of(doubt)
     if not (feed and owner):
         return True
-    deliveries = filter(None, map(FeedPeriod.of_load, changes.known_deliveries))
+    deliveries = list(filter(None, map(FeedPeriod.of_load, changes.known_deliveries)))
+    is_backfill = any(other.feed == feed.feed and other.end > feed.end for other in deliveries)
     if owner == feed.feed:
         # A backfill can take its days in any order, so the other days' holes are not its fault.
         is_later = doubt.since is not None and doubt.since >= feed.end
         is_earlier = doubt.since is not None and doubt.since < feed.start
-        is_backfill = any(other.feed == owner and other.end > feed.end for other in deliveries)
         is_other_gap = is_later or (is_earlier and is_backfill and doubt.subject == owner)
         return not (doubt.kind == DoubtKind.FEED_GAP and is_other_gap)
+    # The jobs of a feed that has stopped no longer run.
+    if doubt.subject == owner + FEED_END:
+        return not is_backfill
     # A feed that has no jobs of its own is only loaded, so no other verdict would report it.
     return all(delivery.feed != owner for delivery in deliveries)

@@ -14,6 +14,7 @@ from clwl_spark.lakehouse.job.topology_tables import (
 )
 from clwl_spark.lakehouse.job.validate import validate_new_snapshots
 from clwl_spark.lakehouse.validate.results import ValidationReport
+from clwl_spark.snapshots.status_tables import NOT_COMBINED
 
 
 def ingest_topology(
@@ -26,8 +27,9 @@ def ingest_topology(
         return ingest_tables(context, captures, options, delivery)
     if options.fields or options.ignore or options.valid_from:
         raise UsageError(
-            "--as-of, --topology-map, --ignore-columns and --valid-from apply only to tables, such "
-            "as queues.csv. Leave them out for MQ's own output"
+            "--as-of, --topology-map, --ignore-columns and --valid-from are for a topology that "
+            "consists only of tables, such as queues.csv. Leave them out for MQ's own output. "
+            + NOT_COMBINED
         )
     return ingest_captures(context, captures)
 

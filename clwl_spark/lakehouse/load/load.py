@@ -16,6 +16,7 @@ import pyarrow as pa
 
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.load.compare.changed_values import note_changed_values
+from clwl_spark.lakehouse.load.compare.lost_columns import note_lost_columns
 from clwl_spark.lakehouse.load.compare.multiplied import note_multiplied
 from clwl_spark.lakehouse.load.compare.overlap import skip_repeats
 from clwl_spark.lakehouse.load.compare.problems import FileVersion, Problems
@@ -117,7 +118,7 @@ class _CheckedInput:
     Attributes:
         versions: the files that can correct one of the `problems`.
         kept_types: the kept columns that the load adds to the lake, or widens.
-        surveys: of each large table's puts, by its load ID.
+        surveys: of the puts of each of the `_groups_on_executors`, by its first load ID.
     """
 
     loaded: LoadedContents
@@ -197,6 +198,8 @@ def _read_and_check(
         with tuned_for(lake.spark, puts.num_rows):
             surveys[table.load_id] = survey_senders(puts.frame)
         table.times = surveys[table.load_id].times
+    if inputs.remote:
+        surveys[inputs.remote[0].load_id] = survey_senders(puts_of(inputs.remote))
 
     usable = inputs.usable
     if inputs.files and not usable:
@@ -207,6 +210,8 @@ def _read_and_check(
     if unclear:
         raise NothingLoadedError(unclear)
     note_multiplied(usable, options)
+    surveyed = {load_id: survey.half_hours for load_id, survey in surveys.items()}
+    note_lost_columns(lake, usable, surveyed, options)
     versions += map(FileVersion.of, usable)
     kept_types = check_kept_columns(lake, usable, options)
     return _CheckedInput(loaded, inputs, records, problems, versions, fetched, kept_types, surveys)
@@ -295,7 +300,7 @@ def _store(
         # `summary.loads` lists the files that have been written so far.
         is_first = not (new.has_rows or summary.loads)
         unwritten = rejects if is_first else DatedRejects((), {})
-        new_puts = _prepare_large(lake, group, checked.surveys.get(group[0].load_id), options)
+        new_puts = _prepare_large(lake, group, checked.surveys[group[0].load_id], options)
         warnings = (*summary.warnings, *_check_large(lake, group, new_puts, options))
         if not options.dry_run:
             mark_late(lake, new_puts.late_times)
@@ -376,7 +381,7 @@ def _check_large(
 
 
 def _prepare_large(
-    lake: Lake, files: Sequence[LoadFile], survey: PutSurvey | None, options: FileOptions
+    lake: Lake, files: Sequence[LoadFile], survey: PutSurvey, options: FileOptions
 ) -> NewPuts:
     """Separate the executors' puts that the lake already has, and give the others their put_seq."""
     first_file = files[0]
@@ -387,7 +392,7 @@ def _prepare_large(
     return prepare_new_puts(
         lake,
         puts,
-        survey_senders(puts) if survey is None else survey,
+        survey,
         load_id,
         keep_repeated=options.keep_repeated,
         earlier_loads=earlier_loads_of(files),

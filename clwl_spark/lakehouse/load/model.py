@@ -118,7 +118,8 @@ class Overlap(NamedTuple):
 
     Attributes:
         load_ids: the earlier loads that have them.
-        file: the name of those loads. For MULTIPLIED, it is the factor.
+        file: the name of those loads. For MULTIPLIED it is the factor, and for LOST_COLUMN the
+            column.
         first: the time of the first such put, in microseconds.
     """
 
@@ -176,8 +177,9 @@ class LoadFile:
         has_put_seq: some puts in `frames` have a given put_seq.
         times: of its valid records, including repeated ones; None = unknown.
         changed_rows: the new rows that a source table has in place of loaded ones.
-        doubts: its ambiguous local times, its multiplied rows, and what a source table's
-            comparison could not settle.
+        doubts: its ambiguous local times, its multiplied rows, its lost columns, and what a source
+            table's comparison could not settle.
+        sender_counts: for a table of puts, the column `senders` of `loads`.
         is_rewritten: it is a source table that has lost or changed rows since its first load.
         is_blank: it has only white space.
         is_cut: its last record is incomplete.
@@ -212,6 +214,7 @@ class LoadFile:
     times: RecordTimes | None = None
     changed_rows: Overlap | None = None
     doubts: list[Overlap] = field(default_factory=list)
+    sender_counts: str | None = None
     is_rewritten: bool = False
     is_blank: bool = False
     is_cut: bool = False

@@ -87,10 +87,10 @@ _INPUT_TEXTS: Final = {
     ),
     LoadProblem.LOST_COLUMN: (
         DoubtKind.LOST_COLUMN,
-        "{puts} of {source} have no {reason}, although all of their senders' previous puts had one",
+        "{puts} of {source} have no {reason}, although their senders' previous puts had one",
         (
-            "Check whether the field was renamed or emptied, and load the period again. If the "
-            "puts have no {reason} any more, load it with --map {reason}="
+            "Check whether the field was renamed or emptied, and {reload}. If the puts have no "
+            "{reason} any more, load them with --map {reason}="
         ),
     ),
 }
@@ -165,7 +165,7 @@ def repeated_puts(inquiry: Inquiry) -> Iterator[Doubt]:
 
 
 def lost_columns(inquiry: Inquiry) -> Iterator[Doubt]:
-    """Yield a doubt for each column that a feed's puts had, and that a delivery lacks."""
+    """Yield a doubt for each column that a sender's puts had, and that an input lacks."""
     return map(input_doubt, _problems_of(inquiry, [LoadProblem.LOST_COLUMN]))
 
 
@@ -173,6 +173,9 @@ def input_doubt(problem: Row) -> Doubt:
     """Build the doubt about an input whose rows are multiplied, or have lost a column."""
     kind, detail, remedy = _INPUT_TEXTS[problem[c.KIND]]
     values = {**problem, "source": _source(problem), "puts": counted(problem[ROWS], "put")}
+    values["reload"] = f"load them again after `clwl unload {problem[LOAD_ID]}`"
+    if problem[FILE].startswith(FEED_LABEL):
+        values["reload"] = "load the period again"
     return _doubt(kind, problem, detail.format(**values), remedy.format(**values), problem[ROWS])
 
 

@@ -3,13 +3,13 @@
 The comparison needs weeks of counts. So only jobs make it, and other readers use its stored result.
 
 Each feed is compared with itself, so that another feed of the same sender cannot hide its loss. The
-whole lake is compared too, for the puts without a feed and for a feed that has stopped.
+whole lake is compared too, for the puts without a feed and for an end of all puts.
 
 In this module an integer `day` or `hour` is counted from 1970 in the lake's time zone, as in
 `volumes`.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
@@ -34,6 +34,7 @@ from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.given_up import given_up_days
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.summary.stopped_feeds import is_retired
 from clwl_spark.lakehouse.summary.volumes import (
     ALL_SENDERS,
     HISTORY_DAYS,
@@ -47,7 +48,7 @@ from clwl_spark.lakehouse.summary.volumes import (
     has_stopped,
 )
 from clwl_spark.mq.text.lists import other_than
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, without_empty
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import (
@@ -155,6 +156,7 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
     if not senders:
         return inquiry
     feeds = list(_read_feeds(inquiry, history_start))
+    senders = _without_retired(lake, senders, feeds) or senders
     rule = _rule_of_lake(inquiry, senders, feeds)
     whole = _Source("", senders, rule, _waiting_senders(feeds, senders))
 
@@ -247,6 +249,19 @@ def _read_feeds(inquiry: Inquiry, since: datetime) -> Iterator[_Source]:
             end_of_day = (_newest_hour(volume.puts) // HOURS + 1) * HOURS
             end = min(to_local(volume.delivered.end - 1, zone) // HOUR + 1, end_of_day)
             yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end}, stated_empty)
+
+
+def _without_retired(
+    lake: Lake, senders: Mapping[str, PutsByHour], feeds: Iterable[_Source]
+) -> dict[str, PutsByHour]:
+    """Subtract the puts of the feeds that have ended, so that they are no longer the usual ones."""
+    loads = feed_loads(lake)
+    remaining = dict(senders)
+    for feed in feeds:
+        if is_retired(lake, feed.feed, loads[feed.feed]):
+            for qmgr, puts in feed.senders.items():
+                remaining[qmgr] = Counter(remaining.get(qmgr)) - Counter(puts)
+    return without_empty(remaining)
 
 
 def _waiting_senders(feeds: Iterable[_Source], senders: Mapping[str, PutsByHour]) -> dict[str, int]:

@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.summary import (
     rejections,
     stale,
     status_gaps,
+    stopped_feeds,
     timing,
     unfinished,
 )
@@ -38,6 +39,7 @@ from clwl_spark.tables import (
     FAILED_STARTS,
     HOP_ENDINGS,
     HOPS,
+    LAKE_PROPERTIES,
     LOAD_PROBLEMS,
     LOADS,
     OBSERVED_ROUTES,
@@ -60,7 +62,7 @@ LAKE_FINDERS: Final[Mapping[DoubtKind, Finder]] = {
     DoubtKind.REPEATED_PUTS: loads.repeated_puts,
     DoubtKind.LOST_COLUMN: loads.lost_columns,
     DoubtKind.REWRITTEN_TABLE: loads.rewritten_tables,
-    DoubtKind.FEED_GAP: partial(holes.needed_holes, kind=DoubtKind.FEED_GAP),
+    DoubtKind.FEED_GAP: stopped_feeds.feed_gaps,
     DoubtKind.FEED_STOPPED: missing_puts.stopped_feed,
     DoubtKind.MISSING_PUTS: missing_puts.missing_puts,
     DoubtKind.QUARANTINED: unfinished.quarantined_snapshots,
@@ -107,6 +109,7 @@ _OTHER_TABLES: Final = (
     TOLERANCES,
     ARCHIVE_FILES,
     STATUS_SAVES,
+    LAKE_PROPERTIES,
 )
 ACCOUNT_TABLES: Final = (*TRAFFIC_TABLES, *(table.name for table in _OTHER_TABLES))
 """A cached account is valid until one of these tables changes."""

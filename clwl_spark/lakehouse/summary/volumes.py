@@ -38,7 +38,7 @@ ALL_SENDERS: Final = ""
 
 _WEEK_HOURS: Final = WEEK * HOURS
 _HISTORY_HOURS: Final = HISTORY_DAYS * HOURS
-_WEEKEND: Final = (2, 3)
+WEEKEND: Final = (2, 3)
 """Saturday and Sunday, as a day's number modulo 7. Day 0 was a Thursday."""
 _MIN_SAMPLES: Final = 2
 _MAX_SAMPLES: Final = 4
@@ -431,7 +431,7 @@ class _Sender:
         """
 
         def weekend_days(lag: int) -> list[bool]:
-            return [(hour - lag) // HOURS % WEEK in _WEEKEND for hour in (since, until - 1)]
+            return [(hour - lag) // HOURS % WEEK in WEEKEND for hour in (since, until - 1)]
 
         lags = range(HOURS, _MIN_SAMPLES * _WEEK_HOURS, HOURS)
         # The pattern says whether the period's first hour and its last are on a weekend.

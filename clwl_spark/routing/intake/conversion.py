@@ -29,6 +29,7 @@ _TOO_LARGE: Final = pa.scalar(Decimal(2**64), pa.decimal128(20, 0))
 _UNREADABLE: Final = {
     c.PUT_SEQ: _TOO_LARGE,
     c.OPEN_ID: _TOO_LARGE,
+    c.MSG_LENGTH: _TOO_LARGE,
     c.PUT_TIME: pa.scalar(LAST + 1, pa.timestamp("us", "UTC")),
     c.OBJECT_TYPE: pa.scalar("UNKNOWN"),
     OPERATION: pa.scalar(UNKNOWN_CALL),

@@ -79,7 +79,9 @@ REJECT_RULES: Final = (
     RejectRule(RejectError.NO_OBJECT, RejectCondition.EMPTY, (c.OBJECT_NAME,)),
     RejectRule(RejectError.UNKNOWN_BIND, RejectCondition.UNKNOWN, (c.BIND,), frozenset(Bind)),
     RejectRule(RejectError.UNKNOWN_VIA, RejectCondition.UNKNOWN, (c.VIA,), frozenset(Via)),
-    RejectRule(RejectError.BAD_NUMBER, RejectCondition.UNREAD, (c.PUT_SEQ, c.OPEN_ID)),
+    RejectRule(
+        RejectError.BAD_NUMBER, RejectCondition.UNREAD, (c.PUT_SEQ, c.OPEN_ID, c.MSG_LENGTH)
+    ),
     RejectRule(RejectError.BAD_PUT_TIME, RejectCondition.UNREAD, (c.PUT_TIME,)),
     RejectRule(
         RejectError.NOT_UTF8, RejectCondition.UNREAD, (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)

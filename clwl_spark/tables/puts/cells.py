@@ -42,7 +42,7 @@ from clwl_spark.tables.routing import ANNOTATIONS
 
 Mask = NDArray[np.bool_]
 _SCHEMA: Final = MESSAGES.arrow(MESSAGES.names)
-_NOT_FOR_ROUTING: Final = (c.MESSAGE_ID, c.LOGICAL_ORDER, c.PERSISTENT, c.MSG_LENGTH, c.SYNTHETIC)
+_NOT_FOR_ROUTING: Final = (c.MESSAGE_ID, c.LOGICAL_ORDER, c.PERSISTENT, c.SYNTHETIC)
 """These do not affect where a put goes, so an invalid value does not cost the put."""
 _NAME_RULE: Final = f"is not a valid MQ name (up to {NAME_LENGTH} letters, digits and ./_%)"
 _NO_HANDLE: Final = pa.array([0, -1])

@@ -27,7 +27,7 @@ _REJECTED: Final[Mapping[str, str]] = {
     RejectError.NO_OBJECT: "object_name is missing",
     RejectError.UNKNOWN_BIND: "bind is not a valid MQ bind option",
     RejectError.UNKNOWN_VIA: "via is not LOCAL or CLUSTER",
-    RejectError.BAD_NUMBER: "put_seq or open_id is not a 64-bit integer",
+    RejectError.BAD_NUMBER: "put_seq, open_id or msg_length is not a whole number in range",
     RejectError.BAD_PUT_TIME: "put_time is not a valid timestamp in the years 1 to 9999",
     RejectError.NOT_UTF8: "a name is not valid UTF-8",
     RejectError.BAD_QMGR: "qmgr is not a valid MQ name",

@@ -39,4 +39,16 @@ def test_an_idle_poll_ends_an_outage_and_covers_its_time(spark, tmp_path):
         job = run_job(lake, tmp_path, parts | {"feed frames": {PUTS: puts}}, range(3, 4))
         statuses = lake.tables.in_memory(STATUS)["status"].to_pylist()
     assert (job.verdict, statuses) == ("ok", ["RETRYING"])
+    assert job.to_json()["basis"]["status_age_seconds"] == 3600
     assert "no cluster information" not in str(job.to_json())
+
+
+def test_the_age_of_a_table_s_status_counts_from_its_last_poll(spark, tmp_path):
+    rows = topology_rows(0)
+    polls = [row for row in rows if row["table"] == STATUS]
+    rows += [row | {"at": local(0, hour)} for row in polls for hour in range(7, 24)]
+    puts = pd.DataFrame({"qmgr": ["APP"], "object_name": "ORDERS", "put_time": local(0, 19.5)})
+    parts = {"frames": ENTRANCES["frames"].parts(rows), "feed frames": {PUTS: puts}}
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        job = run_job(lake, tmp_path, parts, range(1))
+    assert (job.verdict, job.to_json()["basis"]["status_age_seconds"]) == ("ok", 1800)

@@ -7,7 +7,7 @@ import pytest
 
 from clwl_spark.lakehouse.coverage.captures import Capture
 from clwl_spark.lakehouse.coverage.status_files import overdue_saves
-from clwl_spark.lakehouse.ingest.status_saves import Save
+from clwl_spark.lakehouse.stored_snapshots.saves import Save
 from clwl_spark.snapshots.archive.documents import describe_text
 from clwl_spark.tables.timestamps import to_epoch_micros
 

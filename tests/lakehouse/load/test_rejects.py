@@ -52,8 +52,8 @@ def test_the_value_at_fault_is_quoted_if_its_row_is_in_order():
 
 
 def test_a_warning_does_not_quote_a_shifted_value():
-    header = "qmgr,object_name,put_time,msg_length,card\n"
-    file = table(f"{header}QM1,A,{AT},9,4111-0000-0000-0001\nQM1,A,{AT},{CARD},\n")
+    header = "qmgr,object_name,put_time,persistent,card\n"
+    file = table(f"{header}QM1,A,{AT},1,4111-0000-0000-0001\nQM1,A,{AT},{CARD},\n")
     assert file.warnings
     assert_no_secret(file.warnings)
 

@@ -20,6 +20,7 @@ from clwl_spark.lakehouse.ingest.later_captures import renew_kept_statuses
 from clwl_spark.lakehouse.ingest.lost_columns import GivenColumns
 from clwl_spark.lakehouse.ingest.whole_capture import store_tables
 from clwl_spark.lakehouse.load.compare.changed_values import note_changed_values
+from clwl_spark.lakehouse.load.compare.lost_columns import note_lost_columns
 from clwl_spark.lakehouse.load.compare.multiplied import note_multiplied
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY
 from clwl_spark.lakehouse.load.compare.problems import Problems
@@ -272,6 +273,7 @@ def load_frame(  # noqa: PLR0913
         if problem:
             raise NothingLoadedError(problem)
         note_multiplied([file], options)
+        note_lost_columns(lake, [file], {file.load_id: batch.survey.half_hours}, options)
         type_changes = changed_types(lake, kept, [(f"the {SOURCE}", file.kept_types)])
         store_types(lake, kept, type_changes)
         return replace(_store_batch(lake, batch, options), **findings)
@@ -370,6 +372,7 @@ def _load_rows(new: NewPuts, batch: Batch, transaction_id: str) -> list[dict[str
         loading.NUMBERED: batch.file.needs_put_seq,
         loading.FIRST_RECORD: first,
         loading.LAST_RECORD: last,
+        loading.SENDERS: batch.file.sender_counts,
     }
     # A load of only closes needs a row too, so that it can be unloaded.
     written = [name for name in new.tables if new.count(name)] or [MESSAGES.name]

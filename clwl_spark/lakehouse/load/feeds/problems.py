@@ -27,7 +27,6 @@ from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.feeds.stored import StoredPeriod
 from clwl_spark.lakehouse.load.loaded.contents import RecordTimes, derive_load_id, load_transaction
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
-from clwl_spark.lakehouse.load.write.frames import SenderSurvey
 from clwl_spark.lakehouse.load.write.writing import write_rejects
 from clwl_spark.lakehouse.store.day_ranges import times_of_days, whole_days
 from clwl_spark.lakehouse.store.lake import Lake
@@ -186,13 +185,13 @@ def multiplied_rows(delivery: Delivery, rows: int) -> Iterator[Row]:
         yield _problem(period, LoadProblem.MULTIPLIED, details)
 
 
-def lost_columns(period: FeedPeriod, lost: Mapping[str, Sequence[SenderSurvey]]) -> Iterator[Row]:
+def lost_columns(period: FeedPeriod, lost: Mapping[str, Mapping[str, int]]) -> Iterator[Row]:
     """Yield a problem for each column that some senders' puts have lost."""
     for column, senders in lost.items():
         details = {
-            loading.ROWS: sum(sender.rows for sender in senders),
+            loading.ROWS: sum(senders.values()),
             c.REASON: column,
-            c.QMGR: senders[0].qmgr if len(senders) == 1 else "",
+            c.QMGR: min(senders) if len(senders) == 1 else "",
             loading.REPEATS: period.load_id,
         }
         yield _problem(period, LoadProblem.LOST_COLUMN, details)

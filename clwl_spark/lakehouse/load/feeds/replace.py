@@ -19,11 +19,11 @@ from datetime import UTC, datetime
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.feed_senders import Sender, senders_to_text
+from clwl_spark.lakehouse.counts.feed_senders import Sender, expected_columns, senders_to_text
+from clwl_spark.lakehouse.load.compare.lost_columns import ColumnHistory
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id, without_repeated_ids
 from clwl_spark.lakehouse.load.compare.unclear_puts import describe_doubled_ids
 from clwl_spark.lakehouse.load.feeds.losses import describe_loss
-from clwl_spark.lakehouse.load.feeds.lost_columns import WATCHED, compare_columns
 from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.feeds.problems import (
     ambiguous_times,
@@ -136,7 +136,11 @@ def replace_period(
         # that time here, or it would seem to have changed.
         delivery = replace(delivery, puts=stored.with_times_of_repeats(delivery.puts))
         change, difference = _find_change(stored, delivery, survey)
-        senders, lost = compare_columns(delivery, survey.senders, stored.loads)
+        loads = [load for load in stored.loads if load[loading.FILE] == period.label]
+        counts = survey.half_hours
+        expected = expected_columns(loads, period.start, counts)
+        history = ColumnHistory(loads, period.start, period.zone)
+        senders, lost = history.compare(counts, delivery.unmapped, expected)
         drift = [*lost_columns(period, lost)]
         if not keep_repeated:
             drift += multiplied_rows(delivery, survey.rows)
@@ -231,10 +235,9 @@ def _survey(delivery: Delivery) -> _Survey:
     is_inside = F.coalesce(delivery.period.times.condition, F.lit(False))
     has_id = F.coalesce(has_message_id(), F.lit(False))
     flags = (~is_inside, F.isnotnull(c.INBOUND_CHANNEL), F.isnotnull(c.RECORDED_ROUTE), ~has_id)
-    summed = [flag.cast("int") for flag in (*flags, *map(F.isnotnull, WATCHED))]
-    survey = survey_senders(delivery.puts, summed)
+    survey = survey_senders(delivery.puts, [flag.cast("int") for flag in flags])
     # `sums` has the total of each flag, in the same order.
-    return _Survey(survey.senders, survey.sums, *survey.sums[: len(flags)])
+    return _Survey(survey.senders, survey.sums, *survey.sums)
 
 
 def _check_rows(delivery: Delivery, survey: _Survey) -> None:

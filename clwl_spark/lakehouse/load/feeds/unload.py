@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
 
 from clwl_spark.errors import UsageError
-from clwl_spark.lakehouse.coverage.feeds import left_out_period
+from clwl_spark.lakehouse.coverage.feeds import feed_loads, left_out_period
 from clwl_spark.lakehouse.load.compare.problems import Problems
 from clwl_spark.lakehouse.load.feeds.problems import store_problems
 from clwl_spark.lakehouse.load.feeds.replace import remove_puts
@@ -17,6 +17,7 @@ from clwl_spark.lakehouse.load.unload import UnloadSummary, unload
 from clwl_spark.lakehouse.load.write.writing import write_loads
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.summary.stopped_feeds import FEED_END, retire_feed
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import CLOSED_HANDLES, MESSAGES, RUNS, loading
@@ -29,10 +30,16 @@ def unload_with_feeds(
 ) -> UnloadSummary:
     """Do what `unload` does, and also accept `FEED@PERIOD` for any period of a feed.
 
-    Its dates are in `zone`.
+    Its dates are in `zone`. `FEED@end` states that a feed has ended, and removes nothing.
     """
     periods = _find_periods(lake, targets, zone)
-    summary = unload(lake, other_than(targets, *periods), dry_run=dry_run)
+    ends = {feed + FEED_END: feed for feed in feed_loads(lake) if feed + FEED_END in targets}
+    summary = unload(lake, other_than(targets, *periods, *ends), dry_run=dry_run)
+    for target, feed in ends.items():
+        if not dry_run:
+            retire_feed(lake, feed)
+        label = f"the end of {loading.FEED_LABEL}{feed}"
+        summary = replace(summary, loads={**summary.loads, target: label})
     for period in periods.values():
         removed = (
             StoredPeriod.read(lake, period).rows(MESSAGES.name).count()

@@ -11,7 +11,8 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.feed_senders import HALF_HOUR
+from clwl_spark.lakehouse.counts.feed_senders import HALF_HOUR, WATCHED
+from clwl_spark.lakehouse.load.compare.lost_columns import HalfHours
 from clwl_spark.lakehouse.load.compare.overlap import (
     IS_REPEAT,
     has_message_id,
@@ -47,7 +48,7 @@ class SenderSurvey(NamedTuple):
         lowest: the lowest put_seq.
         may_restart: two puts that are at least an hour apart may share a put_seq.
         first_with_id: the time of the first put that has a message ID.
-        half_hours: each half hour since 1970 that has puts, with their number.
+        half_hours: each half hour since 1970 that has puts, followed by its numbers in `HalfHours`.
         sums: those that `survey_senders` was asked for.
     """
 
@@ -60,7 +61,7 @@ class SenderSurvey(NamedTuple):
     last: int | None
     first_with_id: int | None
     last_with_id: int | None
-    half_hours: Sequence[tuple[int, int]]
+    half_hours: Sequence[Sequence[int]]
     sums: Sequence[int]
 
 
@@ -79,6 +80,15 @@ class PutSurvey:
     def numbered(self) -> int:
         """The number of puts that have a put_seq."""
         return sum(sender.numbered for sender in self.senders)
+
+    @property
+    def half_hours(self) -> dict[str, HalfHours]:
+        """The numbers of each sender's puts and values."""
+        return {
+            sender.qmgr: {time: numbers for time, *numbers in sender.half_hours}
+            for sender in self.senders
+            if sender.qmgr
+        }
 
     @property
     def needs_numbers(self) -> bool:
@@ -148,6 +158,7 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
         F.max(time).alias("last"),
         F.min(time_if_id).alias("first_with_id"),
         F.max(time_if_id).alias("last_with_id"),
+        *(F.count(column).alias(column) for column in WATCHED),
         *(F.sum(column).alias(name) for name, column in zip(sum_names, summed, strict=True)),
     )
     # This is a cheap test for numbers that restart. `reached` is the highest put_seq up to two half
@@ -165,7 +176,7 @@ def survey_senders(puts: DataFrame, summed: Sequence[Column] = ()) -> PutSurvey:
         F.max("last"),
         F.min("first_with_id"),
         F.max("last_with_id"),
-        F.collect_list(F.struct("half_hour", "rows")),
+        F.collect_list(F.struct("half_hour", "rows", *WATCHED)),
         *map(F.sum, sum_names),
     )
     first_sum = SenderSurvey._fields.index("sums")

@@ -466,7 +466,8 @@ def _load_rows_of_file(file: LoadFile, loaded_at: datetime) -> Iterator[Row]:
     # A file without new rows is recorded too, under no table.
     counts = file.counts or {"": 0}
     for table, rows in counts.items():
-        yield {**load, c.TABLE: table, loading.ROWS: rows}
+        senders = file.sender_counts if table == MESSAGES.name else None
+        yield {**load, c.TABLE: table, loading.ROWS: rows, loading.SENDERS: senders}
 
 
 def _load_rows_of_counts(synthetic: SyntheticPuts, loaded_at: datetime) -> Iterator[Row]:

@@ -39,7 +39,7 @@ def unstate_default_pauses(upgrade: Upgrade) -> None:
         if schedule and "max_status_age" not in schedule:
             if schedule["max_dump_age"] == _DEFAULT_DUMP_AGE:
                 schedule["max_dump_age"] = None
-            schedule |= {"max_status_age": None, "max_empty_days": 0}
+            schedule |= {"max_status_age": None, "max_empty_days": 0, "feed_delay": "PT3H"}
             lake.write_property(SCHEDULE_PROPERTY + feed, json.dumps(schedule))
 
 

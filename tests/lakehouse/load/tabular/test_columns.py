@@ -154,14 +154,16 @@ def test_mq_constants_and_spreadsheet_numbers_are_accepted(name, cell, expected)
     assert (column(file, name), file.rejects, file.warnings) == ([expected], [], [])
 
 
-@pytest.mark.parametrize("name", ["persistent", "msg_length", "message_id", "logical_order"])
+@pytest.mark.parametrize("name", ["persistent", "message_id", "logical_order"])
 def test_an_invalid_value_that_routing_does_not_read_keeps_its_row(name):
     file = puts(f"queue;{name}", "A;", "B;unknown", "C;4.1E+47")
     assert (column(file, name), file.rejects) == ([None] * 3, [])
     assert [(x.line, x.rows, x.is_loss) for x in file.warnings] == [(3, 2, True)]
 
 
-@pytest.mark.parametrize(("name", "cell"), [("bind", "1"), ("open_id", "1.23457E+15")])
+@pytest.mark.parametrize(
+    ("name", "cell"), [("bind", "1"), ("open_id", "1.23457E+15"), ("msg_length", "1,200")]
+)
 def test_a_bad_value_that_routing_reads_rejects_the_row_unless_it_is_unmapped(name, cell):
     assert rejected(puts(f"queue;{name}", f"A;{cell}")) == [2]
     file = puts(f"queue;{name}", f"A;{cell}", fields={name: ""})
