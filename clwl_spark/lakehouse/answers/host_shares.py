@@ -108,6 +108,10 @@ class DayShares:
         self._selected = path_ids
 
     @cached_property
+    def _midnights(self) -> tuple[int, int]:
+        return midnights(self.day, lake_zone(self.final.lake))
+
+    @cached_property
     def buckets(self) -> Mapping[int, Sequence[Bucket]]:
         return buckets_by_path(self.final)
 
@@ -214,7 +218,7 @@ class DayShares:
         changes = HostChanges(stretch, self.plans)
         last_start = max(buckets[-1].start for _, buckets in part.counted)
         caught_up_at = balance.caught_up_at(last_start)
-        day_start, day_end = midnights(self.day, lake_zone(self.final.lake))
+        day_start, day_end = self._midnights
         ended_at = max(self._snapshots.ends.get(each, END) for each in part.snapshot_ids)
 
         phases = {False: (FIRST, caught_up_at), True: (caught_up_at, END)}

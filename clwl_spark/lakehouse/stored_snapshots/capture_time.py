@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from clwl_spark.errors import IngestError
 from clwl_spark.lakehouse.stored_snapshots.clocks import OTHER_QMGRS, Zones, find_clocks, zones_of
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
-from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.traffic.records import find_headings
 from clwl_spark.snapshots.capture_files import parse_stamp
 from clwl_spark.snapshots.input_files import Sources, search_files
 from clwl_spark.spark.filesystem.locations import source_name
@@ -149,8 +149,8 @@ def _timestamps(text: str) -> Iterator[tuple[str, str]]:
     """Yield (qmgr, time) of dmpmqcfg headers, replies saved by `clwl collect` and comment lines."""
     for dump in find_dumps(text):
         yield next(iter(dump.qmgrs), OTHER_QMGRS), dump.generated
-    for stamp in (*COLLECTED.findall(text), *HEADING.findall(text)):
-        yield OTHER_QMGRS, stamp
+    for match in (*COLLECTED.finditer(text), *find_headings(text)):
+        yield OTHER_QMGRS, match[1]
 
 
 def _last_modified(sources: Sources) -> Start | None:

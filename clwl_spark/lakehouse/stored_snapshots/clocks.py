@@ -16,7 +16,7 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from clwl_spark.mq.read.dumps import Dump, find_dumps
-from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.traffic.records import find_headings
 from clwl_spark.snapshots.input_files import Sources, search_files
 
 Zones = tuple[tzinfo, ...]
@@ -127,9 +127,9 @@ class _ClockEvidence:
         """Note a file's stamps for the queue managers of its runmqsc sessions and dumps."""
         # Only the times that name their offset from UTC count.
         stamps = []
-        for stamp in HEADING.findall(text):
+        for heading in find_headings(text):
             with suppress(ValueError):
-                time = datetime.fromisoformat(stamp)
+                time = datetime.fromisoformat(heading[1])
                 if time.tzinfo:
                     stamps.append(time)
         if not stamps:

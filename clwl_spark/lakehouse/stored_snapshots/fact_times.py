@@ -19,7 +19,7 @@ from clwl_spark.lakehouse.stored_snapshots.clocks import Clocks, Zones, find_clo
 from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
-from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.traffic.records import find_headings
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
 from clwl_spark.rows import pick, without_empty
 from clwl_spark.snapshots.archive.path_times import path_time
@@ -273,8 +273,8 @@ def _find_stamps(sources: Sources) -> _Stamps:
 
     def search(text: str, name: str) -> None:
         stamps.dumps.extend(dump.generated for dump in find_dumps(text))
-        # A time is in a comment line (HEADING), or else in a reply that `clwl collect` has saved.
-        matches = list(HEADING.finditer(text)) or list(COLLECTED.finditer(text))
+        # A time is in a comment line, or else in a reply that `clwl collect` has saved.
+        matches = find_headings(text) or list(COLLECTED.finditer(text))
         if matches:
             lines = LineNumbers(text)
             stamps.by_file[name] = [_Stamp(lines.at(match.start(1)), match[1]) for match in matches]

@@ -151,13 +151,20 @@ def parse_local_time(date: str, time: str) -> LocalTime:
         ) from error
 
 
-HEADING: Final = re.compile(
+_HEADING: Final = re.compile(
     r"^[ \t]*+(?:\d* ?:)?[ \t]*+[*#]+[ \t]*"
     r"(\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d{1,9})?(?:Z|[+-]\d\d:?\d\d)?)\s*$",
     re.MULTILINE,
 )
+_MINUTES_AND_SECONDS: Final = re.compile(r":\d\d:\d\d")
 
 Moment = datetime | LocalTime
+
+
+def find_headings(text: str) -> list[re.Match[str]]:
+    """Find the comment lines that hold only a timestamp, which is each match's first group."""
+    # A dump has no such time, and a pattern that starts with a literal finds that out much sooner.
+    return list(_HEADING.finditer(text)) if _MINUTES_AND_SECONDS.search(text) else []
 
 
 class Headings:
@@ -171,7 +178,7 @@ class Headings:
         self._moments: list[Moment] = []
         line = 0
         at = 0
-        for match in HEADING.finditer(text):
+        for match in find_headings(text):
             try:
                 time = datetime.fromisoformat(match[1].replace(",", "."))
             except ValueError:

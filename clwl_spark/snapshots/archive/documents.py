@@ -13,7 +13,7 @@ import xxhash
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps, is_failed_dump
 from clwl_spark.mq.text.archives import ArchiveError
 from clwl_spark.mq.text.encoding import EncodingError
-from clwl_spark.mq.traffic.records import HEADING
+from clwl_spark.mq.traffic.records import find_headings
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING
 from clwl_spark.snapshots.input_files import read_texts
 from clwl_spark.spark.filesystem.locations import source_name
@@ -124,7 +124,7 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         kind = Kind.STATUS
     else:
         kind = Kind.FAILURE if is_failed_dump(name, text) else Kind.OTHER
-    stamp, is_utc = _latest([*HEADING.findall(text), *COLLECTED.findall(text)])
+    stamp, is_utc = _latest([at[1] for at in (*find_headings(text), *COLLECTED.finditer(text))])
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
     channels_down = None
     if kind == Kind.STATUS:
