@@ -4,4 +4,5 @@
 messages can take, without reading them. `messages` selects them for the stages in `task`.
 There, `simulation` moves one of each kind through those steps, `recipes` repeats that for the
 others, and `rows` describes the paths that they took. `corrections` applies MQ's records last.
+`progress` is for readers, which need none of these.
 """

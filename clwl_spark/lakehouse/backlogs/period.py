@@ -28,7 +28,13 @@ from clwl_spark.lakehouse.backlogs.channels import (
 )
 from clwl_spark.lakehouse.backlogs.model import Backlog, Traits
 from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, moves_away
-from clwl_spark.lakehouse.backlogs.rows import OUTAGE_CELLS, is_doubt, read_endings, rows_by_path
+from clwl_spark.lakehouse.backlogs.rows import (
+    OUTAGE_CELLS,
+    SETTLED_AT,
+    is_doubt,
+    read_endings,
+    rows_by_path,
+)
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.vocabulary import Disposition, Persistence
@@ -79,8 +85,6 @@ _ELIGIBLE: Final = (
     IneligibleReason.IN_DOUBT,
 )
 """The stay reasons of messages that a later snapshot can still reallocate."""
-SETTLED_AT: Final = "settled_at"
-"""When a wait and its outage have both ended."""
 
 
 class _Place(NamedTuple):

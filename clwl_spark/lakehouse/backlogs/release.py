@@ -9,23 +9,21 @@ The evidence is the snapshots and channel events. Times are in microseconds.
 """
 
 import json
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
-import xxhash
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeBusyError, LakeStateError
 from clwl_spark.lakehouse.backlogs.channels import (
-    DOWN,
     ChannelHistory,
     Crossings,
     captured_backlogs,
@@ -44,15 +42,16 @@ from clwl_spark.lakehouse.backlogs.corrections.trust import count_evidence
 from clwl_spark.lakehouse.backlogs.graph import StepPlanner
 from clwl_spark.lakehouse.backlogs.messages import follow_messages
 from clwl_spark.lakehouse.backlogs.model import ReleasePlan
-from clwl_spark.lakehouse.backlogs.period import (
-    SETTLED_AT,
-    EarlierWaits,
-    PeriodPaths,
-    Traffic,
-    holding_endings,
+from clwl_spark.lakehouse.backlogs.period import EarlierWaits, PeriodPaths, Traffic, holding_endings
+from clwl_spark.lakehouse.backlogs.progress import (
+    RESULTS,
+    WATCHED,
+    after_new_evidence,
+    evidence_digests,
+    unsettled_waits,
 )
 from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, plan_privately
-from clwl_spark.lakehouse.backlogs.rows import ENDINGS, in_microseconds
+from clwl_spark.lakehouse.backlogs.rows import ENDINGS
 from clwl_spark.lakehouse.backlogs.task import PATH_ROWS
 from clwl_spark.lakehouse.counts.held import count_held, overdrawn_times
 from clwl_spark.lakehouse.counts.recount import sum_counts, whole_buckets
@@ -64,7 +63,6 @@ from clwl_spark.lakehouse.route.stored_plans import store_plans
 from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.runs import is_running, newest_run
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.lookups import read_referenced
 from clwl_spark.lakehouse.store.marks import (
     Mark,
     add_pending,
@@ -93,28 +91,19 @@ from clwl_spark.tables import (
     PATHS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
-    SNAPSHOTS,
-    STATUS_EVENTS,
     Table,
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
-    DOWN_SINCE,
-    DOWN_UNTIL,
     HELD_COUNTS,
     HELD_MARKS,
     HELD_MESSAGES,
     HELD_PATH_ID,
     HELD_PATHS,
-    LEFT_AT,
     NO_OTHER_ROUTE,
-    PART,
-    PREDICTED_PATH_ID,
-    REACHED_AT,
     RECORDED_COUNTS,
     RECORDED_RESULTS,
     WAIT_END,
-    Part,
 )
 from clwl_spark.tables.counts import (
     BUCKET,
@@ -126,16 +115,10 @@ from clwl_spark.tables.counts import (
     WEIGHT,
 )
 from clwl_spark.tables.hops import ENDING_ID, HOP
-from clwl_spark.tables.loading import AT
 from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.tables.timestamps import DAY, FIRST, format_micros
 
 Announce = Callable[[TimeRanges], object]
-
-_RESULTS: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS)
-_WATCHED: Final = (HOPS, *_RESULTS)
-"""Messages are followed again if these change. The mark also has a version of `path_counts`: the
-one from which the held counts are known to be subtractable."""
 
 
 class PlannedRelease(NamedTuple):
@@ -157,13 +140,6 @@ class Followed(NamedTuple):
     messages: DataFrame
     counts: pa.Table
     path_rows: list[Row]
-
-
-class OutdatedWaits(NamedTuple):
-    """The put times whose held messages are out of date, by the reason."""
-
-    new_hops: TimeRanges
-    new_evidence: TimeRanges
 
 
 class _Rules(NamedTuple):
@@ -227,36 +203,6 @@ def release_backlogs(
     return NEVER
 
 
-def is_up_to_date(lake: Lake) -> bool:
-    """Return whether the held messages reflect the lake's current hops, snapshots and events."""
-    return not any(outdated_waits(lake))
-
-
-def outdated_waits(lake: Lake) -> OutdatedWaits:
-    """Return the put times that have new hops, and those that have new snapshots or events."""
-    mark = read_mark(lake, HELD_MARKS)
-    # A change that another program made to the held tables counts like new hops.
-    new_hops = mark.only(_WATCHED).outdated(lake)
-    return OutdatedWaits(new_hops, _after_new_evidence(mark, _evidence_digests(lake)))
-
-
-def unapplied_records(lake: Lake) -> TimeRanges:
-    """Return the put times whose MQ records were loaded or unloaded since they were last applied.
-
-    The result is empty for a lake that has not been followed yet.
-    """
-    mark = read_mark(lake, HELD_MARKS)
-    return after_new_records(lake, mark) if mark.versions else NEVER
-
-
-def _after_new_evidence(mark: Mark, digests: Mapping[str, str]) -> TimeRanges:
-    """Return all put times from the first day whose digest differs from that in the mark."""
-    # The XOR leaves the days whose hash differs, or that only one side has. Each range starts just
-    # before its day, because new evidence at midnight can end a wait of the day before.
-    changed_days = {int(day) for day, _ in digests.items() ^ mark.digests.items()}
-    return TimeRanges.of((day * DAY - 1, END) for day in changed_days)
-
-
 @contextmanager
 def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> Iterator[None]:
     """Wrap a block that replaces or deletes the hops of some put times.
@@ -270,13 +216,13 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
     """
     mark = read_mark(lake, HELD_MARKS)
     # Nothing has been followed yet, so there is no result to delete and no mark to keep valid.
-    if not (mark.versions and all(lake.exists(table.name) for table in _WATCHED)):
+    if not (mark.versions and all(lake.exists(table.name) for table in WATCHED)):
         yield
         return
     # The new mark has the versions after the block, so whatever is out of date now has to stay
     # pending.
-    pending = mark.only(_WATCHED).outdated(lake)
-    watched = list(_WATCHED)
+    pending = mark.only(WATCHED).outdated(lake)
+    watched = list(WATCHED)
     if not expires:
         pending |= times
     else:  # The records expire too.
@@ -296,11 +242,11 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
     """Do the work of `release_backlogs`, while the caller holds the lake's lock."""
     mark = read_mark(lake, HELD_MARKS)
-    digests = _evidence_digests(lake)
+    digests = evidence_digests(lake)
     # Read first, so that a concurrent commit stays outdated.
     versions = current_versions(lake, RECORD_TABLES)
-    new_evidence = _after_new_evidence(mark, digests) | after_new_records(lake, mark)
-    outdated = mark.only(_WATCHED).outdated(lake) | new_evidence
+    new_evidence = after_new_evidence(mark, digests) | after_new_records(lake, mark)
+    outdated = mark.only(WATCHED).outdated(lake) | new_evidence
     # The counts of all routed messages may have changed, so the held ones may no longer fit into
     # them.
     unchecked = _unchecked_times(lake, mark)
@@ -311,7 +257,7 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
         return NEVER
 
     if outdated.start == FIRST:  # The tables may be missing.
-        lake.create(_RESULTS)
+        lake.create(RESULTS)
     versions |= current_versions(lake, [HOPS])
     rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
 
@@ -325,7 +271,7 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
     changed |= _reconcile(lake, rule_set, unchecked, announce)
 
     # The mark is read again, because `_store` has written marks of its own in between.
-    versions |= current_versions(lake, [*_RESULTS, PATH_COUNTS])
+    versions |= current_versions(lake, [*RESULTS, PATH_COUNTS])
     number = read_mark(lake, HELD_MARKS).number + 1
     write_mark(lake, HELD_MARKS, Mark(versions, NEVER, number, digests))
     return changed
@@ -367,25 +313,6 @@ def _reconcile(
             f"{format_micros(overdrawn.start)}` to route them again"
         )
     return changed
-
-
-def _evidence_digests(lake: Lake) -> dict[str, str]:
-    """Hash each day's valid snapshots and count of channel-down events, by days since 1970."""
-    # The load time is hashed too, so that a snapshot which is ingested again counts as a change.
-    snapshots = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
-    loaded_at = {name: time and time.timestamp() for name, time in as_tuples(snapshots)}
-    by_day: dict[int, list[object]] = defaultdict(list)
-    for name, since, _ in snapshot_catalog(lake).refs:
-        by_day[since // DAY].append((name, since, loaded_at.get(name)))
-
-    failures = lake.in_memory(STATUS_EVENTS.name, c.STATUS, DOWN, names=[AT])
-    failure_days = pc.divide(failures[AT].cast(pa.int64()), DAY)
-    for group in pc.value_counts(failure_days).to_pylist():
-        by_day[group["values"]].append(group["counts"])
-    return {
-        str(day): xxhash.xxh32_hexdigest(repr(evidence).encode())
-        for day, evidence in by_day.items()
-    }
 
 
 def _release_from(
@@ -546,32 +473,6 @@ def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
         return start
     had_records = _has_results(lake, TimeRanges.of([(start, time)]))
     return start if had_records else time
-
-
-def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
-    """Return the stored waits that are not over at a time, or whose outage is not.
-
-    Each row also has SETTLED_AT, and the counts of its messages that were put before `put_before`.
-    """
-    # A null DOWN_UNTIL means that no snapshot shows the outage's end, and a null WAIT_END that the
-    # messages still wait. SETTLED_AT is when both have ended, or else END.
-    is_still_down = F.isnotnull(DOWN_SINCE) & F.isnull(DOWN_UNTIL)
-    is_open = F.isnull(WAIT_END) | is_still_down
-    end = F.greatest(*map(F.unix_micros, (LEFT_AT, DOWN_UNTIL, REACHED_AT)))
-    waits = (
-        lake.read_or_empty(HELD_PATHS.name)
-        .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
-        .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
-    )
-    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID, PREDICTED_PATH_ID)
-    counts = counts.where(F.unix_micros(FIRST_PUT) < put_before)
-    # Count a corrected message under its predicted path. The simulation then continues from its own
-    # result, so that it does not matter where a run starts.
-    counts = counts.withColumn(HELD_PATH_ID, F.coalesce(PREDICTED_PATH_ID, HELD_PATH_ID))
-    counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
-    with sized_for(lake, [HELD_COUNTS], ALWAYS):
-        rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
-    return in_microseconds(rows)
 
 
 def read_traffic(

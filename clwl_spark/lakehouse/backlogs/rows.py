@@ -67,6 +67,8 @@ from clwl_spark.tables.waiting import IneligibleReason
 
 ENDINGS: Final = "endings"
 """In a row that is not stored yet, its rows of `hop_endings`."""
+SETTLED_AT: Final = "settled_at"
+"""When a wait and its outage have both ended."""
 OUTAGE_CELLS: Final = (WAIT_CHANNEL, NEXT_QMGR, CHANNEL_STATE, DOWN_SINCE, DOWN_UNTIL)
 _HASHED: Final = other_than(HELD_PATHS.names, HELD_PATH_ID, STEP, NO_OTHER_ROUTE)
 """The columns that a path's ID covers. Adding one would give the stored paths new IDs."""

@@ -18,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.lakehouse.backlogs.release import unsettled_waits
+from clwl_spark.lakehouse.backlogs.progress import unsettled_waits
 from clwl_spark.lakehouse.counts.held import has_held
 from clwl_spark.lakehouse.events.evidence import Evidence
 from clwl_spark.lakehouse.events.gaps import OUTAGE_GAPS, Gap

@@ -25,7 +25,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError, first_names
 from clwl_spark.lakehouse.backlogs.corrections.records import is_on_dead_letter_queue
-from clwl_spark.lakehouse.backlogs.release import unapplied_records
+from clwl_spark.lakehouse.backlogs.progress import unapplied_records
 from clwl_spark.lakehouse.load.compare.distinctions import kept_cells, with_shared_values
 from clwl_spark.lakehouse.load.compare.overlap import IDENTITY, has_message_id
 from clwl_spark.lakehouse.load.compare.problems import Problems

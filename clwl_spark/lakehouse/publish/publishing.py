@@ -23,7 +23,7 @@ from clwl_spark.lakehouse.answers.host_shares import DayShares
 from clwl_spark.lakehouse.answers.record import BEING_WRITTEN, PublishedDays, input_digests
 from clwl_spark.lakehouse.answers.stretches import Stretches, stretch_rows, stretches_before
 from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
-from clwl_spark.lakehouse.backlogs.release import outdated_waits
+from clwl_spark.lakehouse.backlogs.progress import outdated_waits
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.writing import refresh_counts
 from clwl_spark.lakehouse.derived import refresh_endings

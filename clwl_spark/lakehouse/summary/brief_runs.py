@@ -10,7 +10,7 @@ from collections import Counter
 import pyarrow as pa
 
 from clwl_spark.lakehouse.backlogs.channels import is_capture
-from clwl_spark.lakehouse.backlogs.release import unsettled_waits
+from clwl_spark.lakehouse.backlogs.progress import unsettled_waits
 from clwl_spark.lakehouse.events.gaps import GapKind
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.paths.network import Network

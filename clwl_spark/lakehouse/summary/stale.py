@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from clwl_spark.lakehouse.backlogs.period import holding_endings
-from clwl_spark.lakehouse.backlogs.release import outdated_waits, unapplied_records
+from clwl_spark.lakehouse.backlogs.progress import outdated_waits, unapplied_records
 from clwl_spark.lakehouse.counts.held import has_held
 from clwl_spark.lakehouse.events.timelines import unapplied_since
 from clwl_spark.lakehouse.runs.staleness import StaleCause, stale_causes

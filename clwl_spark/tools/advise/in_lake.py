@@ -16,8 +16,8 @@ from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise import advice as weights
 from clwl_spark.tools.advise.advice import Advice
-from clwl_spark.tools.diagnose.traffic import count_puts
 from clwl_spark.tools.shared import replay
+from clwl_spark.tools.shared.put_counts import count_puts
 from clwl_spark.tools.shared.route_counts import without_deliveries
 
 

@@ -8,7 +8,6 @@ whether they are routed.
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
@@ -18,88 +17,35 @@ from pyspark.sql import functions as F
 
 from clwl_spark.checks.channels import DOWN_STATUSES, status_finding
 from clwl_spark.checks.usage import History
-from clwl_spark.lakehouse.context import TRAFFIC_TABLES, Context
 from clwl_spark.lakehouse.counts.applications import applications_by_cause
 from clwl_spark.lakehouse.counts.dispositions import complete_hops, sum_completed
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
-from clwl_spark.lakehouse.counts.recount import length_class
 from clwl_spark.lakehouse.events.start_commands import resolve_starts
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.evidence.passages import Evidence
 from clwl_spark.mq.traffic.events import Origin
-from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType, Persistence
-from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Applications, Finding, Impact
 from clwl_spark.routing.paths.model import Ending, Put
-from clwl_spark.routing.plans.class_counts import Collect, by_class
-from clwl_spark.routing.plans.classes import COUNT, GREATEST
+from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import MemoryTables, TableSource
-from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, OUTCOMES, SNAPSHOTS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.loading import AT, ORIGIN
 from clwl_spark.time_options import ALL_TIME
 from clwl_spark.tools.diagnose.failures import Failure
+from clwl_spark.tools.shared.put_counts import PART, count_parts, count_puts
 from clwl_spark.tools.shared.weighted_puts import EVER, weighted_from_counts, weighted_from_messages
 
 if TYPE_CHECKING:  # Every command imports this module, and most need no parser.
     from clwl_spark.lakehouse.load.model import LoadFile
 
-_PART: Final = "part"
 _WARNINGS: Final = (0, 2049, 2104)
 """Reason codes of puts that succeed."""
-
-
-def count_puts(
-    lake: TableSource, paths: Paths | None = None, *, by_persistence: bool = True
-) -> Counter[Put]:
-    """Count a lake's valid messages by sender, target, put options and size class.
-
-    A size class spans a factor of 16, and is represented by its longest message. Many names that
-    `paths` treats alike, such as dynamic queues, are counted as one. Rejected duplicates are left
-    out.
-
-    Without `by_persistence`, persistent and non-persistent messages are counted together.
-    """
-    if not lake.exists(MESSAGES.name):
-        return Counter()
-    # The stored counts are cheaper to read, where they can stand for the messages.
-    messages = weighted_from_counts(lake, paths) or weighted_from_messages(lake)
-    messages = messages.withColumn(_PART, F.lit("all"))
-    collect = by_class(paths.network.snapshot, paths.rule_set) if paths else to_arrow
-    return _count_parts(messages, collect, by_persistence=by_persistence)["all"]
-
-
-def _count_parts(
-    messages: DataFrame, collect: Collect, *, by_persistence: bool = True
-) -> dict[str, Counter[Put]]:
-    """Count messages as `count_puts` does, for each value of their column `part`.
-
-    `collect` brings the groups to the driver, and may merge the names of one class.
-    """
-    length = F.greatest(F.coalesce(c.MSG_LENGTH, F.lit(0)), F.lit(0))
-    size = length_class(length).alias("size")
-    grouped = messages.groupBy(_PART, *REQUEST, c.BIND, c.PERSISTENT, size)
-    rows = collect(grouped.agg(F.max(length).alias(GREATEST), F.sum(WEIGHT).alias(COUNT)))
-    groups = []
-    for part, *request, bind, persistent, _, longest, count in as_tuples(rows):
-        put = Put.of(Request(*request), bind or Bind.AS_Q_DEF.value, longest)
-        persistence = Persistence.of(persistent if by_persistence else None)
-        groups.append((replace(put, persistence=persistence), part, count))
-
-    parts: dict[str, Counter[Put]] = defaultdict(Counter)
-    # Engines return groups in any order, and a finding shows its first put as the example.
-    for put, part, count in sorted(groups):
-        # Rejected duplicates can cancel a whole group.
-        if count > 0:
-            parts[part][put] += count
-    return parts
 
 
 def is_under(source: TableSource, snapshot_id: str) -> Column:
@@ -155,12 +101,12 @@ def puts_and_history(lake: Lake, paths: Paths, *, is_edited: bool) -> tuple[Coun
     is_routed = is_own & F.col(c.SNAPSHOT_ID).isin(snapshot_ids)
     if stored_counts:
         # The stored counts are used only if no message remains to be routed.
-        messages = stored_counts.withColumn(_PART, _part(is_own, F.lit(True)))
+        messages = stored_counts.withColumn(PART, _part(is_own, F.lit(True)))
     else:
         messages = _messages_with_part(lake, is_own, is_routed)
 
     collect = by_class(paths.network.snapshot, paths.rule_set)
-    parts = _count_parts(messages, collect)
+    parts = count_parts(messages, collect)
     puts = sum(parts.values(), Counter[Put]())
     endings: dict[Ending, list[tuple[Put, float]]] = defaultdict(list)
     history = History(parts["other times"], parts["routed"], endings)
@@ -193,13 +139,13 @@ def _messages_with_part(lake: Lake, is_own: Column, is_routed: Column) -> DataFr
     """Read the messages with their `part`. `is_routed` selects the outcomes of the snapshot."""
     messages = weighted_from_messages(lake)
     if not lake.exists(OUTCOMES.name):
-        return messages.withColumn(_PART, _part(is_own, F.lit(False)))
+        return messages.withColumn(PART, _part(is_own, F.lit(False)))
     # Each queue manager's messages are routed in order.
     bounds = (F.min(c.PUT_SEQ).alias("lowest"), F.max(c.PUT_SEQ).alias("highest"))
     ranges = lake.read(OUTCOMES.name).where(is_routed).groupBy(c.QMGR).agg(*bounds)
     # So a message counts as routed if its put_seq is within the range of its sender's outcomes.
     is_in_range = F.col(c.PUT_SEQ).between(F.col("lowest"), F.col("highest"))
-    return ranges.join(messages, c.QMGR, "right").withColumn(_PART, _part(is_own, is_in_range))
+    return ranges.join(messages, c.QMGR, "right").withColumn(PART, _part(is_own, is_in_range))
 
 
 def count_puts_in_files(spark: SparkSession, files: Sequence["LoadFile"]) -> Counter[Put]:
@@ -276,15 +222,3 @@ def _inactive_finding(event: Row) -> Finding:
         evidence=(Evidence(event[c.SOURCE], 0, "Queue Manager Not Active"),),
         may_be_deliberate=True,
     )
-
-
-def recorded_puts(
-    context: Context, paths: Paths | None = None, *, by_persistence: bool = False
-) -> Counter[Put]:
-    """Count a lake's messages by put, as `count_puts` does, and cache the result.
-
-    `paths` must be those of a stored, unedited snapshot, because the cache key has only its ID.
-    """
-    count = partial(count_puts, context.source, paths, by_persistence=by_persistence)
-    key = ("puts", by_persistence, paths and (paths.network.snapshot_id, context.settings.exit))
-    return context.cached(key, TRAFFIC_TABLES, count)

@@ -38,7 +38,6 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.diagnose.estate import diagnose_snapshot
-from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.explain import command as explain
 from clwl_spark.tools.explain.command import ExplainOptions
 from clwl_spark.tools.explain.explain import Explanation, explain_with_paths
@@ -58,6 +57,7 @@ from clwl_spark.tools.report.flow_map import (
 from clwl_spark.tools.report.history import MAX_ROUTED_NODES
 from clwl_spark.tools.report.lake_paths import eventual_flow_hops, flows_through, snapshot_paths
 from clwl_spark.tools.report.traffic import period_history
+from clwl_spark.tools.shared.put_counts import recorded_puts
 from clwl_spark.tools.trace import command as trace
 from clwl_spark.tools.trace.command import TraceOptions
 from clwl_spark.tools.trace.trace import Trace

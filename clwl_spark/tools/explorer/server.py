@@ -21,7 +21,6 @@ from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.mq.syntax import quote_name
 from clwl_spark.spark.filesystem.locations import without_secrets
-from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.explain import command as explain
 from clwl_spark.tools.explorer.api import Explorer, RequestThreads, router
 from clwl_spark.tools.explorer.flows import draw_flows
@@ -29,6 +28,7 @@ from clwl_spark.tools.explorer.guard import MOST_URL_BYTES, Access, Guard, error
 from clwl_spark.tools.explorer.objects import estate_map, snapshot_inventory
 from clwl_spark.tools.report.lake_paths import snapshot_paths
 from clwl_spark.tools.report.traffic import period_traffic
+from clwl_spark.tools.shared.put_counts import recorded_puts
 from clwl_spark.tools.what_if import command as what_if
 from clwl_spark.version import __version__
 

@@ -51,9 +51,9 @@ def run(context: Context, options: InsightsOptions) -> InsightsResult:
     from clwl_spark.routing.paths.engine import Paths
     from clwl_spark.routing.paths.network import open_network
     from clwl_spark.tools.assertions.intent import declared_standbys
-    from clwl_spark.tools.diagnose.traffic import count_puts
     from clwl_spark.tools.insights.insights import find_insights
     from clwl_spark.tools.repository.objects import count_view_mismatches
+    from clwl_spark.tools.shared.put_counts import count_puts
 
     lake, snapshot_id = context.source, context.snapshot(options.snapshot, options.at)
     rule_set = context.rule_set()

@@ -24,9 +24,9 @@ from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.class_counts import by_class
 from clwl_spark.rows import group_by
 from clwl_spark.tables.timestamps import DAY
-from clwl_spark.tools.diagnose.traffic import count_puts
 from clwl_spark.tools.report.endings import RootCause, RoutedFlow
 from clwl_spark.tools.report.repairs import Status, check_repair, retry_puts
+from clwl_spark.tools.shared.put_counts import count_puts
 
 LOOK_BACK: Final = 32 * DAY
 """This covers a monthly job, and keeps a scrape from growing with the lake."""

@@ -14,7 +14,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.backlogs.release import is_up_to_date
+from clwl_spark.lakehouse.backlogs.progress import is_up_to_date
 from clwl_spark.lakehouse.counts.held import has_held, held_steps, without_held
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.lakehouse.store.lake import Lake

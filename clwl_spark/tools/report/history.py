@@ -25,13 +25,13 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.diagnose.estate import diagnose_snapshot
-from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.report.causes import ListedCause, Present, list_causes
 from clwl_spark.tools.report.diagrams import Stream, map_streams
 from clwl_spark.tools.report.endings import RoutedEndings, RoutedFlow, read_endings
 from clwl_spark.tools.report.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.tools.report.repairs import Status
 from clwl_spark.tools.report.timeline import timeline_json
+from clwl_spark.tools.shared.put_counts import recorded_puts
 
 MAX_ROUTED_NODES: Final = 10
 """The timeline leaves less room for this map than other pages have."""

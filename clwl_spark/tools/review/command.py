@@ -128,10 +128,10 @@ def run(context: Context, options: ReviewOptions) -> Review:
     from clwl_spark.routing.paths.acceptance import read_accept_patterns
     from clwl_spark.tools.assertions.intent import assertions_in_force
     from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions
-    from clwl_spark.tools.diagnose.traffic import recorded_puts
     from clwl_spark.tools.review.inputs import ReviewInputs, review_inputs
     from clwl_spark.tools.review.review import Criteria
     from clwl_spark.tools.review.screen import review_junit
+    from clwl_spark.tools.shared.put_counts import recorded_puts
 
     options.check()
     if options.span and (options.traffic or context.lake.memory is not None):

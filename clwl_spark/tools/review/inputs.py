@@ -31,7 +31,6 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.filesystem.git import at_revision
 from clwl_spark.tables import INGEST_REJECTS, MESSAGES, SNAPSHOTS, XMITQ_LINKS
 from clwl_spark.tables import columns as c
-from clwl_spark.tools.diagnose.traffic import recorded_puts
 from clwl_spark.tools.explain.explain import PlanCache
 from clwl_spark.tools.review.acceptance import ACCEPT_FILE, Acceptance, Concern, added_lines
 from clwl_spark.tools.review.repository import (
@@ -57,6 +56,7 @@ from clwl_spark.tools.shared.mqsc.scripts import (
     run_scripts,
     with_rejections,
 )
+from clwl_spark.tools.shared.put_counts import recorded_puts
 
 
 @dataclass(frozen=True, slots=True)

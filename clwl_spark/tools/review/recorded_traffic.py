@@ -12,7 +12,8 @@ from clwl_spark.lakehouse.load.tabular.containers import PlainFile
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.snapshots.input_files import find_sources
 from clwl_spark.snapshots.table_source import MemoryTables
-from clwl_spark.tools.diagnose.traffic import recorded_puts, tables_of_files
+from clwl_spark.tools.diagnose.traffic import tables_of_files
+from clwl_spark.tools.shared.put_counts import recorded_puts
 
 
 def read_recorded_traffic(context: Context, paths: Sequence[Path]) -> Context:

@@ -31,9 +31,9 @@ from clwl_spark.tables.counts import WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, HAPPENS, HOP
 from clwl_spark.tables.published import HOST_SHARES
 from clwl_spark.time_options import ALL_TIME
-from clwl_spark.tools.diagnose.traffic import count_puts
 from clwl_spark.tools.shared import replay
 from clwl_spark.tools.shared.expected_shares import MESSAGE_COUNT, SHARE
+from clwl_spark.tools.shared.put_counts import count_puts
 from clwl_spark.tools.shared.route_counts import DESTINATION, IS_FIRST, PUT, without_deliveries
 from clwl_spark.tools.shares.balance import Balance, compute_balance
 

@@ -11,7 +11,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.backlogs.channels import captured_backlogs
-from clwl_spark.lakehouse.backlogs.release import outdated_waits, unsettled_waits
+from clwl_spark.lakehouse.backlogs.progress import outdated_waits, unsettled_waits
 from clwl_spark.lakehouse.route.hops.coverage import hops_missing_from
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
