@@ -1,4 +1,4 @@
-"""A job that routes and checks a DataFrame loads only the core, and the daily job no tool."""
+"""Routing a DataFrame loads only the core, the daily job no tool, and a reader no job."""
 
 import json
 import subprocess
@@ -60,3 +60,35 @@ def test_a_healthy_day_loads_no_tool(tmp_path):
     modules = json.loads(subprocess.check_output(command, text=True, cwd=tmp_path))
     assert "clwl_spark.lakehouse.daily" in modules
     assert "tools" not in packages(modules)
+    assert "clwl_spark.snapshots.collect.client" not in modules
+
+
+READER = """
+import json, sys
+from clwl_spark.cli import main
+
+assert main([*sys.argv[1:], "--lake", "lake", "--engine", "embedded"]) in (0, 1)
+print(json.dumps(list(sys.modules)))
+"""
+NOT_FOR_READERS = {
+    "great_expectations",
+    "clwl_spark.lakehouse.backlogs.simulation",
+    "clwl_spark.lakehouse.ingest.ingest",
+    "clwl_spark.lakehouse.job",
+    "clwl_spark.lakehouse.route.commit",
+    "clwl_spark.tools.diagnose",
+    "clwl_spark.tools.what_if.sweep",
+}
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_question_and_a_what_if_load_neither_the_job_nor_other_analyses(tmp_path):
+    job = [sys.executable, "-c", DAILY, TOPOLOGY, TOPOLOGY.with_name("records")]
+    subprocess.check_output(job, cwd=tmp_path)
+    change = "ALTER QALIAS(PARCEL.IN) PUT(DISABLED) ON HUB1"
+    for arguments in (["ask", "causes"], ["what-if", "--change", change]):
+        command = [sys.executable, "-c", READER, *arguments]
+        printed = subprocess.check_output(command, text=True, cwd=tmp_path)
+        modules = json.loads(printed.splitlines()[-1])
+        assert NOT_FOR_READERS.intersection(modules) == set(), arguments

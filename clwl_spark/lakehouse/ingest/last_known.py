@@ -8,7 +8,7 @@ manager's own view of the cluster is never kept, and its status only as in `last
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -17,7 +17,6 @@ from clwl_spark.lakehouse.ingest.gaps import Previous
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.mq.read.dumps import LAST_KNOWN
 from clwl_spark.rows import Row, without_empty, without_keys, without_nulls
-from clwl_spark.snapshots.collect.run import Replies
 from clwl_spark.snapshots.default_view import full_repositories, is_from_repository
 from clwl_spark.snapshots.definitions import DEFINING_TABLES
 from clwl_spark.snapshots.losses import distinct
@@ -26,6 +25,9 @@ from clwl_spark.snapshots.qmgr_rows import as_displayed, is_displayed
 from clwl_spark.snapshots.reading import Tables, read_snapshot
 from clwl_spark.tables import CAPTURES, CLUSTER_CHANNELS, LISTENERS, QUEUES, TOPICS
 from clwl_spark.tables import columns as c
+
+if TYPE_CHECKING:  # An ingest needs no HTTP client.
+    from clwl_spark.snapshots.collect.run import Replies
 
 _ADVERTISED: Final = {
     CLUSTER_CHANNELS.name: (c.CHANNEL, "CLUSQMGR"),
@@ -37,7 +39,7 @@ _ADVERTISED: Final = {
 _NOT_ADVERTISED: Final = (c.OBSERVER, c.RNAME, c.SOURCE, c.ALTERED)
 
 
-def keep_last_known(previous: Previous, replies: Replies) -> list[QmgrCapture]:
+def keep_last_known(previous: Previous, replies: "Replies") -> list[QmgrCapture]:
     """Write the last known definitions of the queue managers that did not answer `collect`.
 
     They are saved as MQSC files next to the replies. Return those queue managers' rows of the

@@ -17,7 +17,6 @@ from clwl_spark.lakehouse.counts.dispositions import (
 )
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.coverage.periods import SourcePeriod
-from clwl_spark.lakehouse.coverage.reading import read_coverage
 from clwl_spark.lakehouse.runs.stated_handles import stated_handles
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt
@@ -80,6 +79,9 @@ class Inquiry:
     @cached_property
     def coverage(self) -> list[SourcePeriod]:
         """The periods and holes of all sources, for all time."""
+        # This imports the ingest, and a reader of published doubts does not get here.
+        from clwl_spark.lakehouse.coverage.reading import read_coverage  # noqa: PLC0415
+
         return self.known_coverage or read_coverage(self.context)
 
     @cached_property

@@ -5,9 +5,11 @@ A what-if's `flows` compare the whole paths of the puts, and show how their mess
 replayed, and are set if the counts are expected values.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import floor, isclose
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from rich.console import RenderableType
 from rich.text import Text
@@ -28,10 +30,12 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.screen import new_host_lines
 from clwl_spark.tools.assertions.screen import assertions_table
 from clwl_spark.tools.what_if.comparison import AFTER, BEFORE, Moves
-from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid
 from clwl_spark.tools.what_if.on_plans import Basis
 from clwl_spark.tools.what_if.result import MAX_NEW_HOSTS, OUTAGE_HINT, WhatIf
-from clwl_spark.tools.what_if.sweep import SweepCase, SweepResult
+
+if TYPE_CHECKING:  # A single change needs no sweep.
+    from clwl_spark.tools.what_if.load_grid import Cell, LoadGrid
+    from clwl_spark.tools.what_if.sweep import SweepCase, SweepResult
 
 _WHOLE_FROM: Final = 10
 """Counts from this size on are printed without decimals."""
@@ -371,7 +375,7 @@ class _Precision(NamedTuple):
     digits: int
 
     @classmethod
-    def needed_for(cls, rows: Sequence[_TableLine]) -> "_Precision":
+    def needed_for(cls, rows: Sequence[_TableLine]) -> _Precision:
         """Choose two decimals if any count is small and fractional, and otherwise none."""
         counts = [count for row in rows for count in (row.before, row.after)]
         has_small_fraction = any(count < _WHOLE_FROM and round(count, 2) % 1 for count in counts)
