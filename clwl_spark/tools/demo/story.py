@@ -1,8 +1,6 @@
 """The part of `clwl demo` that tells the tutorial's story: an outage behind a gateway."""
 
-from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -10,7 +8,7 @@ from typing import Any
 from rich.text import Text
 
 from clwl_spark.cli.base.options import TextParts
-from clwl_spark.cli.commands import daily
+from clwl_spark.cli.commands import daily, ingest
 from clwl_spark.cli.screen.daily import outage_lines
 from clwl_spark.cli.screen.verdicts import verdict_lines
 from clwl_spark.lakehouse.context import Context
@@ -51,11 +49,10 @@ class Story:
 
 
 def run(context: Context, folder: Path) -> Story:
-    """Copy the samples to a folder, and run the daily job for each of the three days."""
+    """Copy the samples to a folder, and run one daily job over the three days."""
     tutorial.check_lake(context.lake)
     tutorial.copy_samples(folder)
-    jobs = [daily.run(context, _job_of(day)) for day in tutorial.DAYS]
-    routed = _sum_of([job.route for job in jobs if job.route])
+    routed = _run_job(context)
     days = {
         day: read_verdict(context.during(span)).assessment for day, span in tutorial.DAYS.items()
     }
@@ -68,29 +65,24 @@ def run(context: Context, folder: Path) -> Story:
     return Story(context.lake.root, folder, routed, days, outages, fix, gate)
 
 
-def _job_of(day: str) -> daily.DailyOptions:
-    """Return the options with which the tutorial runs a day's job."""
-    since = tutorial.DAYS[day].since
-    return daily.DailyOptions(
-        topology=[tutorial.FILES / day / "dumps"],
-        records=[tutorial.FILES / day / "records"],
-        snapshot=day,
+def _run_job(context: Context) -> RunSummary:
+    """Catch up on the three days at once, which takes half the time of a job for each."""
+    *earlier, last = tutorial.DAYS
+    # A job names only its newest snapshot. It still runs the gates on all new ones.
+    for day in earlier:
+        dumps = [tutorial.FILES / day / "dumps"]
+        ingest.run(context, ingest.IngestOptions(dumps, day, "captured", time_zone="UTC"))
+    options = daily.DailyOptions(
+        topology=[tutorial.FILES / last / "dumps"],
+        records=[tutorial.FILES / day / "records" for day in tutorial.DAYS],
+        snapshot=last,
         time_zone="UTC",
         feed="shops",
-        period=since and since.date(),
+        period=tutorial.PERIOD,
     )
-
-
-def _sum_of(runs: Sequence[RunSummary]) -> RunSummary:
-    """Return the last run, with the counts of all."""
-    counts = ("messages", "outcomes", "rejected", "out_of_order", "seconds")
-    sums: dict[str, Any] = {name: sum(getattr(run, name) for run in runs) for name in counts}
-    return replace(
-        runs[-1],
-        **sums,
-        by_reason=dict(sum((Counter(run.by_reason) for run in runs), Counter[str]())),
-        snapshots=[snapshot for run in runs for snapshot in run.snapshots],
-    )
+    routed = daily.run(context, options).route
+    assert routed is not None  # noqa: S101  (a job with records always routes)
+    return routed
 
 
 def show(context: Context, story: Story) -> TextParts:

@@ -24,6 +24,7 @@ DAYS: Final = {
     name: TimeSpan(datetime(2026, 9, day, tzinfo=UTC), datetime(2026, 9, day + 1, tzinfo=UTC))
     for day, name in _DATES.items()
 }
+PERIOD: Final = "2026-09-21/2026-09-24"
 OUTAGE_DAY: Final = "tuesday"
 
 
