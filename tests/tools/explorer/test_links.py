@@ -1,6 +1,7 @@
 """A URL is the explorer's whole state, and its page describes one configuration. In Chromium."""
 
 import json
+import re
 import shlex
 from urllib.parse import urlencode
 
@@ -9,6 +10,7 @@ from playwright.sync_api import expect
 from support.estates.outage_estate import Capture, load, put
 from support.lakes import served_lakes
 from support.lakes.tutorial import TUESDAY, tutorial_lake
+from support.mq_output.evidence_texts import amqsbcg, header
 from support.mq_output.recorded_day import prepare_day
 from tools.explorer.test_tasks import region, rows
 
@@ -22,6 +24,11 @@ _SHOWN = """() => [
     ...["#banner", "main"].map((name) => document.querySelector(name).innerText),
     ...[...document.querySelectorAll("main input, main select")].map((field) => field.value),
 ]"""
+_DROPPED = """([name, text]) => {
+    const transfer = new DataTransfer();
+    transfer.items.add(new File([text], name, {lastModified: 0}));
+    return transfer;
+}"""
 _OFF_SCREEN = """() => [...document.querySelectorAll("button, input, select")]
     .filter((control) => control.checkVisibility() && !control.closest("table, .graph"))
     .filter((control) => ((box) => box.left < 0 || box.right > innerWidth)(control.getBoundingClientRect()))
@@ -271,6 +278,46 @@ def test_an_objects_page_has_its_own_part_of_a_cause_and_its_outage(tutorial, pa
     expect(region(page, "Repaired")).to_contain_text("78 here, of 143")
     visit(page, tutorial, TUESDAY | {"qmgr": "DEPOT1"})
     expect(region(page, "Outages in the period")).to_contain_text("200 sent late")
+
+
+def test_a_page_names_what_changed_and_what_is_unreachable(tutorial, page):
+    visit(page, tutorial, {"object": "LABEL.IN"})
+    chart = page.locator("#map .chart")
+    for words in ("PARCEL.LABEL", "PUT(ENABLED)", "PUT(DISABLED)"):
+        expect(chart).to_contain_text(words)
+
+    outage = {"since": "2026-09-22T11:00:00Z", "until": "2026-09-22T12:00:00Z"}
+    visit(page, tutorial, outage | {"map": "estate"})
+    depot = page.locator("#map").get_by_role("link", name="Queue manager DEPOT1")
+    expect(depot).to_have_accessible_name(re.compile("unreachable"))
+
+
+def test_all_failed_messages_are_listed_and_an_open_one_is_left_behind(tutorial, page):
+    visit(page, tutorial, TUESDAY)
+    page.get_by_role("link", name="List the messages").first.click()
+    expect(rows(page, "Messages")).to_have_count(143)
+    rows(page, "Messages").last.get_by_role("link").first.click()
+    expect(region(page, "The message's hops")).to_have_count(1)
+    assert "MAXDEPTH(400)" not in page.locator("main").text_content()
+    for tab in ("Overview", "Traffic"):
+        page.locator("#tabs").get_by_role("link", name=tab).click()
+    expect(page.locator(".figures.totals")).to_contain_text("2,134")
+
+
+def test_a_dropped_file_goes_to_the_open_page_once(tutorial, page):
+    def drop(name, text):
+        files = page.evaluate_handle(_DROPPED, [name, text])
+        page.dispatch_event("body", "drop", {"dataTransfer": files})
+
+    visit(page, tutorial, {"view": "review"})
+    drop("HUB1.mqsc", "DELETE QLOCAL(XMIT.DEPOT1)")
+    expect(page.locator("#content")).to_contain_text("in use by FREIGHT.DEPOT1")
+
+    page.locator("#tabs").get_by_role("link", name="Diagnose").click()
+    for _ in range(2):
+        drop("letter.txt", amqsbcg(header("PARCEL.IN", "HUB1", 2082), qmgr="HUB1"))
+    expect(page.locator("#chosen li")).to_have_count(1)
+    expect(region(page, "Causes in your evidence")).to_contain_text("1 message seen undelivered")
 
 
 def test_the_search_finds_kept_values_and_admits_a_failure(spark, page, tmp_path):
