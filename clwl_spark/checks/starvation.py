@@ -460,7 +460,7 @@ def _stray_queue_finding(row: Row, others: Sequence[Row], status: Row) -> Findin
         kind="stray-queue",
         summary=f"A local queue {name} on {qmgr} captures messages for the cluster queue on "
         f"{hosts}.{state} This may be deliberate.",
-        fix=f"If it is not, move its messages, and on {qmgr} run {delete}.",
+        fix=f"If it is not, move its messages, and run {delete} on {qmgr}.",
         established=True,
         evidence=(*finding.evidence, *evidence_in(status, status_text(status))),
         held=status.get(c.CURDEPTH) or 0,

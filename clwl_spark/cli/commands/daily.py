@@ -380,13 +380,26 @@ def run(context: Context, options: DailyOptions) -> DailyResult:
         if result.load_error:
             raise result.load_error
         mark_reported(context, result)
+    return _with_current_fixes(context, result)
+
+
+def _with_current_fixes(context: Context, result: DailyResult) -> DailyResult:
+    """A morning's dumps can show the repair of yesterday's fault."""
     if result.causes is None:
         return result
-    # A morning's dumps can show the repair of yesterday's fault.
     latest = job_tool("fixes").LatestSnapshot.of(context)
     causes = replace(result.causes, result=latest.current_rows(result.causes.result))
     verdict = latest.current_verdict(result.period_verdict)
-    return replace(result, causes=causes, period_verdict=verdict)
+    counts = result.puts.dispositions
+    puts = replace(result.puts, dispositions=counts and latest.current_counts(counts))
+    gates = result.validate
+    if gates.others:  # Earlier snapshots were checked with the newest.
+        worst, *others = (
+            replace(report, causes=tuple(latest.current_findings(report.causes)))
+            for report in (gates, *gates.others)
+        )
+        gates = replace(worst, others=tuple(others))
+    return replace(result, validate=gates, puts=puts, causes=causes, period_verdict=verdict)
 
 
 def show(context: Context, _options: DailyOptions, result: DailyResult) -> TextParts:
@@ -568,7 +581,7 @@ def main(common: Common, options: DailyOptions) -> int:
         settings = options.job_settings(context)
         stack.enter_context(taking_turn(context, settings))
         with showing_progress(context, screen, "daily") as reporting:
-            result = run_daily_job(reporting, settings)
+            result = _with_current_fixes(context, run_daily_job(reporting, settings))
         screen.note(*notes(options, result))
         print_result(screen, result, show(context, options, result))
         for validation in result.validations:

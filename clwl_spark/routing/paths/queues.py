@@ -227,7 +227,7 @@ def _unread_ending(network: Network, qmgr: str, name: str) -> Ending | None:
     hosts = join_names(instance[c.QMGR] for instance in hidden)
     why = f"IPPROCS(0), and captures messages for the cluster queue on {hosts}"
     delete = commands.with_warning(commands.command("DELETE", "QLOCAL", name))
-    fix = f"unless an application is meant to read it, move its messages and run {delete}"
+    fix = f"unless an application is meant to read it, move its messages and run {delete} on {qmgr}"
     return unread("STRAY_QUEUE", why, fix)
 
 

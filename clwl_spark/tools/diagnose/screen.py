@@ -74,6 +74,11 @@ def _input_lines(diagnosis: Diagnosis, limit: int) -> Iterator[Text]:
         yield Text(f"Other files, which were skipped: {skipped.count:,} ({names})", "dim")
     if diagnosis.scope:
         yield Text(diagnosis.scope)
+    if not diagnosis.examined.messages and any(cause.flows for cause in diagnosis.causes):
+        yield Text(
+            "Without traffic, a cause's flows are a sample: one sender stands for those that are "
+            "configured alike."
+        )
     yield Text(diagnosis.examined.text, "dim")
 
 

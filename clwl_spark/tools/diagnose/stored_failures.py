@@ -4,7 +4,6 @@ A snapshot cannot show a failure that only lasted during an outage, such as a tr
 that a backlog filled. The lake has stored it, under the snapshot of that time.
 """
 
-from dataclasses import replace
 from datetime import UTC
 from functools import cached_property
 from typing import Final
@@ -46,7 +45,7 @@ class StoredFailures:
                 by_ending.setdefault(ending, []).append(row)
         found = [
             StoredFailure(
-                self._with_current_fix(ending),
+                self._latest.current_ending(ending),
                 round(sum(row[WEIGHT] for row in rows)),
                 min(row[c.PUT_TIME] for row in rows).astimezone(UTC),
                 max(row[LAST_PUT] for row in rows).astimezone(UTC),
@@ -54,11 +53,6 @@ class StoredFailures:
             for ending, rows in by_ending.items()
         ]
         return sorted(found, key=lambda stored: stored.last_put, reverse=True)
-
-    def _with_current_fix(self, ending: Ending) -> Ending:
-        detail, fix = ending.detail_and_fix()
-        fix = self._latest.current_fix(fix, ending.disposition)
-        return replace(ending, diagnosis=(detail, fix))
 
     @cached_property
     def _rows(self) -> list[tuple[Ending, Row]]:

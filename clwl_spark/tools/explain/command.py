@@ -70,12 +70,18 @@ def run(context: Context, options: ExplainOptions) -> Explanation:
         found = explain_cached(context.cache(PlanCache), context.source, request)
     else:
         found = explain(context.source, request)
-    if not (snapshot and found.fix_check):
+    if not snapshot:
         return found
     from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
     latest = LatestSnapshot.of(context, unless=snapshot)
-    return replace(found, fix_check=latest.current_check(found.fix_check))
+    return replace(
+        found,
+        flow=latest.current_flow(found.flow),
+        causes=latest.current_findings(found.causes),
+        findings=latest.current_findings(found.findings),
+        fix_check=latest.current_check(found.fix_check),
+    )
 
 
 def show(context: Context, options: ExplainOptions, result: Explanation) -> TextParts:

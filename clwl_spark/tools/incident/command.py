@@ -91,6 +91,7 @@ def run(context: Context, options: IncidentOptions) -> Incident:
         warnings=[*breaches, *found.warnings],
         causes=latest.current_findings(found.causes),
         advice=list(dict.fromkeys(map(latest.current_fix, found.advice))),
+        dispositions=latest.current_counts(found.dispositions),
         fix_check=latest.current_check(found.fix_check),
     )
 

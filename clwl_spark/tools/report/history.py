@@ -31,6 +31,7 @@ from clwl_spark.tools.report.endings import RoutedEndings, RoutedFlow, read_endi
 from clwl_spark.tools.report.flow_map import FlowMap, all_flows, flows_of_cause
 from clwl_spark.tools.report.repairs import Status
 from clwl_spark.tools.report.timeline import timeline_json
+from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 from clwl_spark.tools.shared.put_counts import recorded_puts
 
 MAX_ROUTED_NODES: Final = 10
@@ -239,7 +240,8 @@ def read_history(
         # its diagnosis names. All of them must be accepted.
         covered = {flow.cause.stored for flow in cause.flows} | cause.finding.root_causes
         causes.append(replace(cause, finding=_marked(cause.finding, covered, accepted)))
-    return History(routed, present, causes, coverage)
+    counts = LatestSnapshot(lambda: paths).current_counts(routed.counts)
+    return History(replace(routed, counts=counts), present, causes, coverage)
 
 
 def _read_present(

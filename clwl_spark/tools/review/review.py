@@ -14,12 +14,12 @@ from clwl_spark.mq.read.records import Reject
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import Bind, DefBind, QueueType, Via
 from clwl_spark.routing.paths.changes.effect import Effect, unchanged_paths
-from clwl_spark.routing.paths.changes.restart import after_restart
+from clwl_spark.routing.paths.changes.restart import after_restart, channels_using, sender_statuses
 from clwl_spark.routing.paths.compare import FlowChange, FlowComparison
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.entry_points import entry_points
 from clwl_spark.routing.paths.findings import Cause, Finding, finding_sort_key
-from clwl_spark.routing.paths.model import Put
+from clwl_spark.routing.paths.model import Fault, Put
 from clwl_spark.routing.paths.network import Network
 from clwl_spark.routing.paths.verdicts import Verdict, describe_assumptions
 from clwl_spark.routing.planning.plans import RuleSet
@@ -40,7 +40,7 @@ from clwl_spark.tools.review.resets import reset_concerns
 from clwl_spark.tools.review.result import Review
 from clwl_spark.tools.review.unproven import UnprovenChanges
 from clwl_spark.tools.shared.mqsc.edits import Edit, edits_between
-from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
+from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding, open_xmitq_finding
 from clwl_spark.tools.shared.mqsc.statements import QmgrObjectKey, ScriptStatement
 
 _AssertionCheck = Callable[[Paths, Snapshot], AssertionReport]
@@ -201,6 +201,8 @@ class _Reviewer:
         yield from _bound_handles(self._drained, self._traffic)
         yield from faults.of_bound_channels()
         yield from _lost_repositories(change.after, self._edits)
+        if not change.is_scripted:  # A script's commands are checked as they run.
+            yield from _deleted_open_xmitqs(change, self._edits)
         for check in self._criteria.assertion_checks:
             yield from _failing_assertions(self._effect, check)
 
@@ -426,6 +428,22 @@ def _bound_handles(drained: Sequence[Edit], traffic: Mapping[Put, float]) -> Ite
                 confirm=check,
             )
             yield named(finding, Put(edit.qmgr, edit.name))
+
+
+def _deleted_open_xmitqs(change: ReviewedChange, edits: Sequence[Edit]) -> Iterator[Finding]:
+    """Yield a finding for each deleted transmission queue that a running channel has open."""
+    for edit in edits:
+        if edit.kind != "queue" or edit.new:
+            continue
+        # A capture from after the change can show that the channel has let go of the queue.
+        released = {
+            status[c.CHANNEL]
+            for status in sender_statuses(change.after, edit.qmgr)
+            if status[c.STATUS] != "RUNNING" or (status[c.XMITQ] or edit.name) != edit.name
+        }
+        if channels := channels_using(change.before, edit.qmgr, edit.name) - released:
+            fault = Fault(Kind.REJECTED, edit.qmgr, edit.name)
+            yield open_xmitq_finding(f"the DELETE of {edit.name}", channels, edit.cause, fault)
 
 
 def _lost_repositories(after: Network, edits: Sequence[Edit]) -> Iterator[Concern]:

@@ -21,15 +21,10 @@ _COMMAND: Final = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class FixCheck:
-    """Suggested commands, as `what-if --change` takes them, and the verdict once they have run.
-
-    Attributes:
-        outdated: why they no longer fit the latest snapshot, if they are for an earlier one.
-    """
+    """Suggested commands, as `what-if --change` takes them, and the verdict once they have run."""
 
     commands: Sequence[str]
     assessment: Assessment
-    outdated: str = ""
 
     @classmethod
     def failed(cls, commands: Sequence[str], error: ClwlError) -> "FixCheck":
@@ -41,13 +36,11 @@ class FixCheck:
     def text(self) -> str:
         """A sentence that says whether the suggested MQSC fixes the problem."""
         result = "is not enough" if self.assessment.verdict == Verdict.HARM else "was simulated"
-        warning = f" Do not run it now. {self.outdated}" if self.outdated else ""
-        return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}{warning}"
+        return f"The suggested MQSC {result}. Afterwards, {self.assessment.summary}"
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the JSON key `fix_check`."""
-        commands = list(self.commands)
-        return {"commands": commands, **self.assessment.to_json(), "outdated": self.outdated}
+        return {"commands": list(self.commands), **self.assessment.to_json()}
 
 
 def simulate_fixes(paths: Paths, flows: Iterable[Flow]) -> FixCheck | None:

@@ -4,6 +4,7 @@ A fix is worded for the snapshot in which its fault was found. If the fault has 
 the same command can undo that: MAXDEPTH(400) doubles a limit of 200, but cuts one of 50,000.
 """
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
@@ -12,9 +13,11 @@ from typing import Final, NamedTuple, Self
 from clwl_spark.checks.channels import worst_channel_status
 from clwl_spark.errors import ClwlError
 from clwl_spark.lakehouse.context import Context
+from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
 from clwl_spark.lakehouse.questions.running import QueryResult
 from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
 from clwl_spark.mq.attributes import column_default
+from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.changes.apply import NO_EFFECT
 from clwl_spark.routing.paths.changes.effect import Effect
@@ -22,9 +25,10 @@ from clwl_spark.routing.paths.changes.operations import NothingHitError
 from clwl_spark.routing.paths.changes.rows import ChangedRow
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding
+from clwl_spark.routing.paths.flows import Flow
 from clwl_spark.routing.paths.model import Ending
 from clwl_spark.routing.paths.network import open_network
-from clwl_spark.routing.paths.queues import queue_rejection
+from clwl_spark.routing.paths.queues import queue_rejection, shadowed_instances
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
@@ -45,6 +49,8 @@ LEFT_TO_DO: Final[dict[str, str]] = {
 _IF_UNKNOWN: Final = "Replay any dead letters with the handler runmqdlq."
 _MOST_FOLLOWED: Final = 10
 """Following the puts takes planning, so an answer's later fixes are only checked for repairs."""
+_STEP: Final = re.compile(r"^on (\S+): (.+?)(?: \(warning: .*)?$")
+_DELETION: Final = re.compile(r"(DELETE QLOCAL\([^()]+\)) \(warning: [^()]*\) on ([\w./%]*[\w/%])")
 
 
 class _Trial(NamedTuple):
@@ -72,16 +78,45 @@ class LatestSnapshot:
 
     def current_fix(self, fix: str, disposition: str = "") -> str:
         """Return a fix as it is, or what is left of it. `disposition` is that of its messages."""
-        if not has_commands(fix) or self._paths is None:
+        # `incident` words its steps as `on QM1: COMMAND`.
+        text = _STEP.sub(r"\2 on \1", fix)
+        # `extract_commands` leaves these out, because a person must decide on them first.
+        deletions = [f"{command} ON '{qmgr}'" for command, qmgr in _DELETION.findall(text)]
+        if not (deletions or has_commands(text)) or self._paths is None:
             return fix
-        trial = self._trial(self._paths, extract_commands(self._paths.network, fix))
+        commands = [*extract_commands(self._paths.network, text), *deletions]
+        trial = self._trial(self._paths, commands)
         if not trial.why:
             return fix
         rest = LEFT_TO_DO.get(disposition, _IF_UNKNOWN)
         if trial.left:
-            rest = f"What is left is {'; '.join(trial.left)}."
+            rest = f"What is left is {'; '.join(map(with_warning, trial.left))}."
         # Like any fix, it ends without a full stop.
         return f"{trial.why} {rest}".rstrip(". ")
+
+    def current_ending(self, ending: Ending) -> Ending:
+        """Bring the fix for some messages' end up to date, if it is ever read."""
+
+        def diagnosis(_: Ending) -> tuple[str, str]:
+            detail, fix = ending.detail_and_fix()
+            return detail, self.current_fix(fix, ending.disposition)
+
+        if callable(ending.diagnosis):
+            return replace(ending, diagnosis=diagnosis)
+        # A stored detail must stay a text, because it is part of the ending's `fault`.
+        return replace(ending, diagnosis=diagnosis(ending)) if ending.fix else ending
+
+    def current_flow(self, flow: Flow) -> Flow:
+        endings = {self.current_ending(end): share for end, share in flow.endings.items()}
+        streamed = {self.current_ending(end): share for end, share in flow.streamed.items()}
+        return replace(flow, endings=endings, streamed=streamed)
+
+    def current_counts(self, dispositions: DispositionCounts) -> DispositionCounts:
+        counts = [
+            count._replace(ending=self.current_ending(count.ending))
+            for count in dispositions.counts
+        ]
+        return replace(dispositions, counts=counts)
 
     def current_findings(self, findings: Iterable[Finding]) -> list[Finding]:
         current = []
@@ -110,10 +145,9 @@ class LatestSnapshot:
         return replace(result, rows=tuple(rows))
 
     def current_check(self, check: FixCheck | None) -> FixCheck | None:
-        """Add to the check of an earlier snapshot's fix what the latest snapshot says."""
-        if check is None or self._paths is None:
-            return check
-        return replace(check, outdated=self._trial(self._paths, check.commands).why)
+        """Drop the check of an earlier snapshot's commands if they are no longer advised."""
+        is_outdated = check and self._paths and self._trial(self._paths, check.commands).why
+        return None if is_outdated else check
 
     def _trial(self, paths: Paths, commands: Sequence[str]) -> _Trial:
         if tuple(commands) not in self._trials:
@@ -181,6 +215,9 @@ def _is_made(paths: Paths, command: str) -> bool:
         if not isinstance(change, parser.DefinitionChange):
             return False  # A snapshot need not show its effect.
         parsed = change.command
+        if command.startswith("DELETE QLOCAL"):
+            # It is only advised for a queue that hides a cluster queue.
+            return not shadowed_instances(network, network.queue(change.on, parsed.name))
         if parsed.kind == "queue" and parsed.verb != "ALTER":
             return bool(network.queue(change.on, parsed.name)) == (parsed.verb == "DEFINE")
         changed = paths_after_commands(paths, [command]).network

@@ -16,6 +16,7 @@ from clwl_spark.mq import vocabulary as v
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.context import Context
     from clwl_spark.routing.paths.model import Put
+    from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
     from clwl_spark.tools.trace.trace import Trace
 
 
@@ -108,12 +109,25 @@ def run(context: Context, options: TraceOptions) -> Trace:
         version = context.cache(PlanCache).current(lake)
         lake = version.snapshot(lake, snapshot) if version else lake
     found = trace(lake, request)
-    if not (snapshot and found.fix_check):
+    if not snapshot:
         return found
     from clwl_spark.tools.shared.latest_fixes import LatestSnapshot
 
-    latest = LatestSnapshot.of(context, unless=snapshot)
-    return replace(found, fix_check=latest.current_check(found.fix_check))
+    return _with_current_fixes(found, LatestSnapshot.of(context, unless=snapshot))
+
+
+def _with_current_fixes(found: Trace, latest: LatestSnapshot) -> Trace:
+    causes = {end: latest.current_findings(each) for end, each in found.findings.causes.items()}
+    return replace(
+        found,
+        flow=latest.current_flow(found.flow),
+        findings=replace(found.findings, causes=causes),
+        copies=[
+            replace(copy, trace=_with_current_fixes(copy.trace, latest)) for copy in found.copies
+        ],
+        replies=[(_with_current_fixes(reply, latest), share) for reply, share in found.replies],
+        fix_check=latest.current_check(found.fix_check),
+    )
 
 
 def show(_context: Context, _options: TraceOptions, result: Trace) -> TextParts:

@@ -1,12 +1,15 @@
 """The advice for an earlier fault, applied to an estate that still has it and to a repaired one."""
 
 import re
+import shutil
 
 import pytest
 from support.estates.small_estates import member, network_of, script, shown
+from support.lakes.served_lakes import run
 from support.lakes.tutorial import TUESDAY, tutorial_lake
 
 import clwl_spark as cw
+from clwl_spark.cli import main
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
@@ -116,6 +119,25 @@ def test_no_queue_is_defined_for_a_name_that_now_resolves(repaired):
     assert not extract_commands(repaired.network, advice)
 
 
+def test_an_incidents_step_is_tried_too(broken, repaired):
+    step = "on HOST: ALTER QLOCAL(FULL) MAXDEPTH(400)"
+    assert LatestSnapshot(lambda: broken).current_fix(step) == step
+    assert "MAXDEPTH" not in LatestSnapshot(lambda: repaired).current_fix(step)
+
+
+def test_a_stray_queue_is_not_deleted_once_it_is_shared(spark):
+    def paths(attributes):
+        app = member("APP", "ALTER QMGR REPOS(K)", f"DEFINE QLOCAL(PAY) {attributes}")
+        host = member("HOST", "DEFINE QLOCAL(PAY) CLUSTER(K)")
+        status = shown("APP", "QSTATUS", "QUEUE(PAY) TYPE(QUEUE) CURDEPTH(9) IPPROCS(0)")
+        return Paths(network_of(spark, app, host, status))
+
+    stray = paths("")
+    (ending,) = stray.flow(Put("APP", "PAY")).endings
+    assert "DELETE" in LatestSnapshot(lambda: stray).current_fix(ending.fix)
+    assert "DELETE" not in LatestSnapshot(lambda: paths("CLUSTER(K)")).current_fix(ending.fix)
+
+
 def test_only_the_rest_of_a_half_repaired_fault_is_advised(broken):
     fix = f"{fix_for(broken, 'put-disabled')}, and ALTER QLOCAL(SMALL) MAXMSGL(100) on HOST"
     advice = LatestSnapshot(lambda: broken).current_fix(fix)
@@ -130,6 +152,7 @@ def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark, tmp_pa
             lake.diagnose(reason=2053, qmgr=failed.qmgr, object_name=failed.object_name, **TUESDAY),
             lake.where(f"{failed.qmgr}:{failed.put_seq}"),
             lake.ask("causes", **TUESDAY),
+            lake.incident("LABEL.IN", **TUESDAY),
         ]
         for answer in answers:
             text = answer.to_json()
@@ -137,6 +160,24 @@ def test_no_command_advises_tuesdays_depth_after_wednesdays_repair(spark, tmp_pa
             assert not re.search(r"ALTER QLOCAL\(XMIT.DEPOT1\) MAXDEPTH", str(text))
         lake.report(tmp_path, **TUESDAY)
     assert "MAXDEPTH(400)" not in (tmp_path / "report.html").read_text()
+
+
+@pytest.mark.usefixtures("spark")
+def test_a_job_and_an_earlier_snapshots_paths_do_not_advise_a_repair_again(tmp_path, capsys):
+    for day, state in ((1, "DISABLED"), (2, "ENABLED")):
+        lines = ("ALTER QMGR REPOS(K)", f"DEFINE QLOCAL(PAY) PUT({state})")
+        (tmp_path / f"{day}.mqsc").write_text(member("A", *lines))
+        start = f"--valid-from=2026-09-0{day}T00:00:00Z"
+        run(tmp_path / "lake", "ingest", tmp_path / f"{day}.mqsc", f"--snapshot=day{day}", start)
+    puts = tmp_path / "puts.csv"
+    puts.write_text("qmgr,object_name,put_time\nA,PAY,2026-09-01T09:00:00Z\n")
+    put = ["--from=A", "--object=PAY", "--snapshot=day1"]
+    for command in (["daily", f"--records={puts}"], ["explain", *put], ["trace", *put]):
+        capsys.readouterr()
+        main([*command, f"--lake={tmp_path}/lake", "--json"])
+        output = capsys.readouterr().out
+        assert "PUT(DISABLED)" in output
+        assert "ALTER QLOCAL(PAY)" not in output, command
 
 
 @pytest.mark.usefixtures("spark")
@@ -153,6 +194,23 @@ def test_a_transmission_queue_is_deleted_only_after_its_channel_is_stopped(
     again = first.replace("STOP", "START")
     (tmp_path / "A.mqsc").write_text(script("A", first, "DELETE QLOCAL(OWN)", again))
     assert cw.review(tmp_path / "now", script=tmp_path / "A.mqsc").verdict == verdict
+
+    # The same change as a second folder, whose status shows whether the channel was stopped.
+    shutil.copytree(tmp_path / "now", tmp_path / "then")
+    (tmp_path / "then/A.mqsc").write_text(member("A", "ALTER QMGR REPOS(K)"))
+    if first:
+        moved = status.replace("OWN", "SYSTEM.CLUSTER.TRANSMIT.QUEUE")
+        (tmp_path / "then/A.txt").write_text(shown("A", "CHSTATUS", moved))
+    assert cw.review(tmp_path / "now", tmp_path / "then").verdict == verdict
+
+
+def test_an_estimate_and_a_replay_doubt_the_deletion_of_an_open_transmission_queue(spark):
+    change = "DELETE QLOCAL(XMIT.DEPOT1) ON HUB1"
+    with cw.lake(tutorial_lake(spark)) as lake:
+        answers = [lake.what_if(change), lake.what_if_history(change, since="2026-09-23")]
+    for answer in answers:
+        assert answer.to_json()["verdict"] != "ok"
+        assert "in use by FREIGHT.DEPOT1" in str(answer.to_json())
 
 
 def test_a_replay_counts_the_messages_without_a_reader(spark):

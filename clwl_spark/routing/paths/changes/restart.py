@@ -32,6 +32,8 @@ from clwl_spark.tables import (
     MESSAGE_CHANNELS,
     QUEUE_MANAGERS,
     QUEUES,
+    STATUS_TABLES,
+    TABLES,
 )
 from clwl_spark.tables import columns as c
 
@@ -89,6 +91,25 @@ def _xmitq_switches(
         if selected != selected_before or current == SCTQ or network.is_scripted(qmgr):
             switches[qmgr, channel, current] = selected
     return switches
+
+
+def sender_statuses(network: Network, qmgr: str) -> list[Row]:
+    """Return the status of each channel that reads a transmission queue of a queue manager."""
+    return [
+        status
+        for table in STATUS_TABLES
+        for status in network.snapshot.lookup(TABLES[table], c.QMGR, [qmgr])
+        if status[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR")
+    ]
+
+
+def channels_using(network: Network, qmgr: str, xmitq: str) -> set[str]:
+    """Return the running channels that have a transmission queue open."""
+    return {
+        status[c.CHANNEL]
+        for status in sender_statuses(network, qmgr)
+        if status[c.STATUS] == "RUNNING" and xmitq_in_use(network, status) == xmitq
+    }
 
 
 def xmitq_in_use(network: Network, status: Row) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final
 
+from clwl_spark.mq.text.lists import join_names
 from clwl_spark.routing.paths.findings import AffectedFlow, Cause, Finding, Impact
 from clwl_spark.routing.paths.model import Fault
 from clwl_spark.routing.paths.verdicts import Verdict
@@ -78,3 +79,11 @@ def change_finding(  # noqa: PLR0913  (the fields of a finding)
         fault=(fault or Fault(kind.replace("_", "-"), *about)).with_values(value),
         keywords=tuple(keywords),
     )
+
+
+def open_xmitq_finding(action: str, channels: Iterable[str], cause: Cause, fault: Fault) -> Finding:
+    """Report an `action`, such as "the DELETE of X", on a queue that running channels have open."""
+    names = join_names(channels)
+    text = f"MQ rejects {action} while it is in use by {names}"
+    fix = f"stop {names} first, and move any messages that wait on the queue"
+    return change_finding(Kind.REJECTED, Verdict.UNKNOWN, text, [cause], fix=fix, fault=fault)

@@ -13,7 +13,6 @@ definitions.
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from pathlib import PurePath
@@ -31,12 +30,11 @@ from clwl_spark.mq.read.security import applies_to_rule, rule_name
 from clwl_spark.mq.read.state import apply_sections
 from clwl_spark.mq.read.strict import ParsedCommand, attribute_conflicts
 from clwl_spark.mq.read.texts import FileReading, expand_observer
-from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.vocabulary import CHLAUTH
 from clwl_spark.routing.paths.changes.apply import apply_operations, apply_readings
 from clwl_spark.routing.paths.changes.operations import Operation
 from clwl_spark.routing.paths.changes.parser import ChannelCommand, parse_change
-from clwl_spark.routing.paths.changes.restart import after_restart, xmitq_in_use
+from clwl_spark.routing.paths.changes.restart import after_restart, channels_using
 from clwl_spark.routing.paths.findings import Cause, Finding
 from clwl_spark.routing.paths.model import Fault
 from clwl_spark.routing.paths.network import Network
@@ -46,10 +44,10 @@ from clwl_spark.rows import pick
 from clwl_spark.snapshots.project import Entry
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.views import DEFAULT_OBSERVER
-from clwl_spark.tables import QUEUE_STATUS, STATUS_TABLES, TABLES, TOPICS
+from clwl_spark.tables import QUEUE_STATUS, TOPICS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.shared.mqsc.edits import edits_between, object_state
-from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding
+from clwl_spark.tools.shared.mqsc.findings import Kind, change_finding, open_xmitq_finding
 from clwl_spark.tools.shared.mqsc.statements import (
     QmgrObject,
     QmgrObjectKey,
@@ -455,32 +453,17 @@ class Interpreter:
         if not (is_delete or needs_force):
             return
         what = "the DELETE" if is_delete else "a new USAGE without FORCE"
-        finding = partial(
-            change_finding,
-            Kind.REJECTED,
-            causes=[statement.cause],
-            fault=statement.fault(Kind.REJECTED),
-        )
+        fault = statement.fault(Kind.REJECTED)
+        stopped = {channel for qmgr, channel in self._stopped if qmgr == statement.qmgr}
         # An application may have closed the queue by then, but a channel must be stopped.
-        if channels := join_names(self._channels_using(statement.qmgr, command.name)):
-            text = f"MQ rejects {what} of {command.name} while it is in use by {channels}"
-            fix = f"stop {channels} first, and move any messages that wait on the queue"
-            self.warnings.append(finding(Verdict.UNKNOWN, text, fix=fix))
+        if channels := channels_using(self.network, statement.qmgr, command.name) - stopped:
+            action = f"{what} of {command.name}"
+            self.warnings.append(open_xmitq_finding(action, channels, statement.cause, fault))
         elif in_use:
             text = f"MQ rejects {what} of {command.name} while it still has {in_use}"
-            self.warnings.append(finding(Verdict.OK, text))
-
-    def _channels_using(self, qmgr: str, xmitq: str) -> list[str]:
-        """Return the running channels that have a transmission queue open."""
-        return [
-            status[c.CHANNEL]
-            for table in STATUS_TABLES
-            for status in self.network.snapshot.lookup(TABLES[table], c.QMGR, [qmgr])
-            if status[c.CHLTYPE] in ("CLUSSDR", "SDR", "SVR")
-            and status[c.STATUS] == "RUNNING"
-            and (qmgr, status[c.CHANNEL]) not in self._stopped
-            and xmitq_in_use(self.network, status) == xmitq
-        ]
+            self.warnings.append(
+                change_finding(Kind.REJECTED, Verdict.OK, text, [statement.cause], fault=fault)
+            )
 
 
 def _value_conflicts(name: str, state: _Object) -> Iterator[str]:
