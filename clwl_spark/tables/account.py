@@ -7,6 +7,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import Column, Table, text
 
 FOUND_AT: Final = "found_at"
+IS_ABOUT_WAIT: Final = "is_about_wait"
 
 STORED_DOUBTS: Final = Table(
     "stored_doubts",
@@ -22,6 +23,9 @@ STORED_DOUBTS: Final = Table(
         text("detail", "What is wrong"),
         text("remedy", "What to do about it"),
         Column(FOUND_AT, "timestamp", "When a job first found it"),
+        Column(
+            IS_ABOUT_WAIT, "boolean", "True if the end of an outage can settle it", optional=True
+        ),
     ),
 )
 

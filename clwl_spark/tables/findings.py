@@ -54,6 +54,7 @@ FINDINGS: Final = Table(
         Column("lower_limit", "double", "Least figure that was intended; null = no limit"),
         Column("upper_limit", "double", "Greatest figure that was intended; null = no limit"),
         text("unit", "What the figures count, such as messages, messages per hour or percent"),
+        Column("longest_delay_seconds", "double", "Of the late messages; null for other kinds"),
         text("cause", "Why it happened; blank = not known"),
         text("changed_qmgr", "Queue manager of the object whose change caused it; null = none"),
         text("changed_object", "That object, such as CHANNEL(TO.LON2)"),

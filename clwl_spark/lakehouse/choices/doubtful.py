@@ -6,6 +6,7 @@ from typing import NamedTuple
 from clwl_spark.lakehouse.choices.cohorts import Chooser
 from clwl_spark.lakehouse.choices.risks import Risk
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import Ending, Put
 from clwl_spark.rows import group_by
 
@@ -31,12 +32,14 @@ class DoubtfulPuts(NamedTuple):
         example: the risk to name.
         first_put, last_put: in microseconds.
         messages: how many are at risk.
+        may_wait: under some reading they are still waiting.
     """
 
     example: Risk
     first_put: int
     last_put: int
     messages: int
+    may_wait: bool
 
     @property
     def target(self) -> Put:
@@ -98,6 +101,7 @@ def doubtful_puts(
             first_put=min(cohort.first_put for cohort in cohorts),
             last_put=max(cohort.last_put for cohort in cohorts),
             messages=max(sum(cohort.messages for cohort in hop) for hop in by_hop),
+            may_wait=any(risk.ending.disposition == Disposition.WAITING for risk in own),
         )
 
 

@@ -61,6 +61,7 @@ class PeriodFinding:
     lower_limit: float | None = None
     upper_limit: float | None = None
     unit: str = ""
+    longest_delay_seconds: float | None = None
     cause: str = ""
     change: ChangedObject | None = None
     episode: str = ""

@@ -8,6 +8,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.findings import marks
 from clwl_spark.lakehouse.findings.feed_days import (
     FeedDay,
+    in_whole_days,
     read_feed_days,
     span_of_day,
     times_of_spans,
@@ -60,7 +61,10 @@ def publish_job(
         lake, result.validate, has_all_assertions=True, job=own, ingested=ingested
     )
     if result.validate_outcomes and not judged.omits_changes:
-        _check_other_days(context, gates, marks.put_times_of(changes.runs))
+        changed = marks.put_times_of(changes.runs)
+        if changes.changed_since:  # The end of an outage changes an earlier day without a run.
+            changed |= in_whole_days(TimeRanges.during(changes.span), context.zone)
+        _check_other_days(context, gates, changed)
 
     # A repeated job routes nothing, but it can have other options.
     moments = (TimeSpan.including(change.at, change.at) for change in result.choice_changes)
@@ -76,15 +80,15 @@ def publish_job(
     )
 
 
-def _check_other_days(context: Context, gates: GateRequest, routed: TimeRanges) -> None:
-    """Check the days that the job has only routed again, because it has corrected an earlier one.
+def _check_other_days(context: Context, gates: GateRequest, changed: TimeRanges) -> None:
+    """Check the other days whose results have changed, as by the correction of an earlier one.
 
     The job has compared how their messages end, but a share or a load can have changed too. The
     user's own gates on outcomes are too costly to repeat, so with those, the days stay unchecked.
     """
     lake = context.lake
     unchecked = marks.read_unchecked(lake)
-    times = unchecked.times & routed
+    times = unchecked.times & changed
     if not times:
         return
     suites = gates.project.suites

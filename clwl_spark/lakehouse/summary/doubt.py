@@ -1,7 +1,7 @@
 """A reason to distrust the counts of a period, and its effect on a verdict."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
@@ -72,6 +72,7 @@ class Doubt:
         until: the exclusive end of that period; None = no limit.
         subject: the file, snapshot, queue or error that it concerns.
         size: the number of puts or records that it concerns; None = unknown.
+        is_about_wait: the messages may only be waiting, so the end of an outage can settle it.
     """
 
     kind: DoubtKind
@@ -82,11 +83,12 @@ class Doubt:
     qmgr: str = ""
     subject: str = ""
     size: int | None = None
+    is_about_wait: bool = field(default=False, compare=False)
 
     @classmethod
     def from_row(cls, row: Row) -> "Doubt":
         """Read a row of `stored_doubts`."""
-        values = {field.name: row[field.name] for field in fields(cls)}
+        values = {each.name: row[each.name] for each in fields(cls)}
         values["kind"] = DoubtKind(row["kind"])
         return cls(**values)
 
@@ -120,7 +122,9 @@ class Doubt:
 
     def to_json(self) -> Row:
         """Return the doubt as an item of the JSON key `doubts`, with that view's columns."""
-        return asdict(self) | self.span.to_json() | {"kind": self.kind.value}
+        columns = asdict(self)
+        del columns["is_about_wait"]
+        return columns | self.span.to_json() | {"kind": self.kind.value}
 
 
 class ToleratedDoubt(Doubt):

@@ -33,11 +33,12 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.tables import SNAPSHOTS, STORED_COVERAGE, STORED_DOUBTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.account import FOUND_AT
+from clwl_spark.tables.account import FOUND_AT, IS_ABOUT_WAIT
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _MAKE_HARM_A_GUESS: Final = (DoubtKind.CAPTURE_GAP, DoubtKind.CAPTURES_STOPPED)
+_OF_CHOICES: Final = (DoubtKind.UNKNOWN_CHOICE, DoubtKind.UNSTATED_HANDLES)
 
 
 def stored_doubts(lake: Lake) -> dict[Doubt, datetime]:
@@ -125,6 +126,7 @@ def _all_doubts(
     about changed definitions are found again too.
     """
     unchecked = [doubt for doubt in stored if _was_not_checked(doubt, inquiry)]
+    unchecked = _without_ended_waits(inquiry.context, unchecked)
     if changed:
         unchecked = [
             doubt
@@ -142,6 +144,27 @@ def _all_doubts(
         known_coverage=inquiry.coverage,
     )
     return [*unchecked, *period_doubts, *find_doubts(all_time, LAKE_FINDERS, is_stored=True)]
+
+
+def _without_ended_waits(context: Context, doubts: Sequence[Doubt]) -> list[Doubt]:
+    """Leave out the doubts about messages that would have arrived by now on any of their routes.
+
+    The simulation sent those messages elsewhere, so no stored result changes when the outage ends.
+    """
+    waits = [doubt for doubt in doubts if doubt.is_about_wait]
+    if not waits:
+        return list(doubts)
+    period = context.for_all_time().during(times_of_spans(doubt.span for doubt in waits).hull)
+    remaining = find_doubts(Inquiry(period), _OF_CHOICES, is_stored=True)
+
+    def remains(doubt: Doubt) -> bool:
+        return any(
+            (each.qmgr, each.subject) == (doubt.qmgr, doubt.subject)
+            and each.span.overlaps(doubt.span)
+            for each in remaining
+        )
+
+    return [doubt for doubt in doubts if not doubt.is_about_wait or remains(doubt)]
 
 
 def _was_not_checked(doubt: Doubt, inquiry: Inquiry) -> bool:
@@ -201,5 +224,6 @@ def unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
 
 def doubts_frame(spark: SparkSession, doubts: Sequence[Doubt]) -> DataFrame:
     """Return some doubts as rows of the view `doubts`."""
-    schema = STORED_DOUBTS.arrow([name for name in STORED_DOUBTS.names if name != FOUND_AT])
+    shown = [name for name in STORED_DOUBTS.names if name not in (FOUND_AT, IS_ABOUT_WAIT)]
+    schema = STORED_DOUBTS.arrow(shown)
     return frame_from_arrow(spark, pa.Table.from_pylist([*map(asdict, doubts)], schema))

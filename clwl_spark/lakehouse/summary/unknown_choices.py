@@ -35,6 +35,7 @@ def unknown_choices(inquiry: Inquiry, kind: DoubtKind) -> Iterator[Doubt]:
                 qmgr=puts.target.qmgr,
                 subject=puts.target.object_name,
                 size=puts.messages,
+                is_about_wait=puts.may_wait,
             )
 
 

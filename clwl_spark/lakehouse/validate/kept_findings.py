@@ -68,7 +68,8 @@ def findings_of(result: GateResult, report: ValidationReport) -> Sequence[Period
         return [finding]
     if result.gate in _REPORTED_OTHERWISE:
         return []
-    text = f"the gate {result.gate} warns of {counted(found.failing, 'row')}: {result.title}"
+    rows = counted(found.failing, "exception")
+    text = f"the gate {result.gate} found {rows} to its rule: {result.title}"
     return [replace(finding, severity=FindingSeverity.WARN, text=f"{text.removesuffix('.')}.")]
 
 

@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.counts.dispositions import Delays, DispositionCounts, 
 from clwl_spark.lakehouse.findings.causes import is_dated, with_joined_episodes
 from clwl_spark.lakehouse.findings.model import MESSAGES_PER_HOUR, PERCENT, PeriodFinding
 from clwl_spark.lakehouse.summary.doubt import Doubt, assess, by_urgency
+from clwl_spark.lakehouse.verdicts.delays import with_summed_delays
 from clwl_spark.lakehouse.verdicts.doubts import doubt_of_finding
 from clwl_spark.mq.text.lists import join_names
 from clwl_spark.mq.text.plurals import plural
@@ -141,7 +142,12 @@ class Episode:
 
     @property
     def text(self) -> str:
-        return self.findings[0].text
+        worst, *others = self.findings
+        # Each day and feed has its own finding.
+        more = sum(each.actual or 0 for each in others if each.key == worst.key)
+        if worst.kind == FindingKind.UNDELIVERED and more:
+            return f"{worst.text} Other days or feeds have {format_amount(more)} more."
+        return worst.text
 
     @property
     def since(self) -> datetime | None:
@@ -247,7 +253,7 @@ class PeriodVerdict:
     def episodes(self) -> list[Episode]:
         """The findings by their cause, the most urgent first."""
         groups = group_by(self.findings, lambda finding: finding.episode or finding.key)
-        return [Episode(key, findings) for key, findings in groups.items()]
+        return [Episode(key, with_summed_delays(findings)) for key, findings in groups.items()]
 
     @cached_property
     def doubts(self) -> list[Doubt]:

@@ -3,12 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.counts.dispositions import format_amount, format_seconds
 from clwl_spark.lakehouse.findings.causes import channel_cause, dated_episode, times_text
 from clwl_spark.lakehouse.findings.model import MESSAGES, PeriodFinding
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
+from clwl_spark.lakehouse.verdicts.delays import late_text
 from clwl_spark.lakehouse.views.frames import open_views
-from clwl_spark.mq.text.plurals import plural
 from clwl_spark.routing.paths.model import Ending, StoredCause
 from clwl_spark.rows import Row, group_by
 from clwl_spark.spark.frames import to_arrow
@@ -91,24 +90,24 @@ def late_findings(outages: Sequence[Outage]) -> Iterator[PeriodFinding]:
         if not late:
             continue
         messages = float(sum(wait["messages"] for wait in late))
-        delay = format_seconds(max(wait["longest"] or 0 for wait in late) / SECOND)
+        longest = max(wait["longest"] or 0 for wait in late) / SECOND
         span = TimeSpan.including(
             from_epoch_micros(min(wait["first_put"] for wait in late)),
             from_epoch_micros(max(wait["last_put"] for wait in late)),
         )
         hosts = {wait["dest_qmgr"] or "" for wait in late}
-        subject = f"{format_amount(messages)} {plural(messages, 'message was', 'messages were')}"
         yield PeriodFinding(
             key=f"late:{outage.subject}",
             kind=FindingKind.LATE,
             severity=FindingSeverity.WARN,
-            text=f"{subject} delayed by up to {delay}, because {outage.clause}.",
+            text=late_text(messages, longest, outage.clause),
             since=span.since,
             until=span.until,
             subject=late[0]["cause"] or "",
             host=hosts.pop() if len(hosts) == 1 else "",
             actual=messages,
             unit=MESSAGES,
+            longest_delay_seconds=longest,
             cause=outage.clause,
             episode=outage.episode,
         )

@@ -302,3 +302,42 @@ def test_the_next_writer_repairs_a_kill_and_another_programs_change(lake, monkey
     lake.route()
     assert verdicts(lake) == expected
     assert "assertion" in {row["kind"] for row in stored(lake, "findings", TUESDAY)}
+
+
+def outage_across_midnight(day):
+    """LON2 is out from Monday 22:00 to Tuesday 02:00. ORDERS binds on open."""
+    tables = topology(day, down=(22,) if day == MONDAY else (0, 2))
+    return tables | {"queues": tables["queues"].assign(defbind="OPEN")}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_separate_steps", [False, True])
+def test_the_end_of_an_outage_settles_the_day_before(spark, tmp_path, has_separate_steps):
+    def hourly(day):
+        # The simulation binds ORDERS to LON1, so only the messages for AUDIT wait in it.
+        orders = puts(day, count=24, hour=0, minutes=60).assign(open_id=1)
+        audits = puts(day, "AUDIT", count=24, hour=0, minutes=60).assign(open_id=2)
+        return {"orders": orders, "audits": audits}
+
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        for day in (MONDAY, TUESDAY):
+            for feed, rows in hourly(day).items():
+                tables = outage_across_midnight(day)
+                if has_separate_steps and day == TUESDAY:
+                    lake.ingest(tables, as_of="at")
+                    lake.load_frame(rows, feed=feed, period=day)
+                    lake.route()
+                    lake.daily()
+                else:
+                    lake.daily(tables, rows, feed=feed, period=day, as_of="at", time_zone="UTC")
+            if day == MONDAY:
+                assert (verdicts(lake), verdicts(lake, "audits")) == (
+                    {day: "unknown"},
+                    {day: "harm"},
+                )
+
+        assert verdicts(lake) == verdicts(lake, "audits") == {MONDAY: "ok", TUESDAY: "ok"}
+        assert lake.sql("SELECT * FROM doubts").count() == 0
+        episodes = read(lake, MONDAY, WEDNESDAY, "audits").episodes
+        (late,) = (each for episode in episodes for each in episode.findings if each.kind == "late")
+        assert (late.actual, late.longest_delay_seconds) == (4, 4 * 3600 - 30)
