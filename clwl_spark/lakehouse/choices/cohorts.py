@@ -12,8 +12,6 @@ from typing import Final, NamedTuple
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.choices.history import HANDLE_AGE
-from clwl_spark.lakehouse.choices.past import Past, read_milestones
 from clwl_spark.lakehouse.choices.uses import (
     PutKind,
     RouteKey,
@@ -33,13 +31,14 @@ from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import group_by
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import from_epoch_micros
+from clwl_spark.tables.counts import LAST_PUT
+from clwl_spark.tables.timestamps import DAY, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
 _TIME_DIGITS: Final = 20
 _HASHES: Final = 2**31
-_WEEKS: Final = (1, 8, 64, 10_000)
+_DAYS: Final = (7, 56, 448, 70_000)
 """How far back opens are looked for, step by step, so that the work depends on a handle's age."""
 
 
@@ -66,7 +65,6 @@ class Cohort(NamedTuple):
         choices: how many were made; 0 if that is not known.
         shown: the hosts to which MQ has recorded that all of them went; empty = not recorded.
         is_partly_shown: MQ has recorded that of at least one.
-        past_snapshots: further snapshots under which they can have chosen, if it is not known.
         recorded_at: when MQ last recorded the route of their handle, before the period.
     """
 
@@ -86,7 +84,6 @@ class Cohort(NamedTuple):
     messages: int
     shown: frozenset[str] = frozenset()
     is_partly_shown: bool = False
-    past_snapshots: frozenset[str] = frozenset()
     recorded_at: int | None = None
 
     @property
@@ -113,7 +110,6 @@ class Draw:
     uses: Sequence[Use]
     kinds: Mapping[Put, Sequence[PutKind]]
     null_open_id: NullOpenId | None
-    past: Past
 
     def only(self, targets: Collection[Put]) -> "Draw":
         return replace(self, uses=[use for use in self.uses if use.target in targets])
@@ -127,7 +123,7 @@ class Draw:
         rough = self.rough_cohorts()
         with_handles = {cohort.target for cohort in rough if cohort.hop == 1 and cohort.is_bound}
         later = [cohort for cohort in rough if cohort.hop > 1]
-        return self._with_past(
+        return self._with_records(
             [
                 *(each for each in rough if each.hop == 1 and each.target not in with_handles),
                 *self.only(with_handles)._application_cohorts(),  # noqa: SLF001
@@ -135,8 +131,8 @@ class Draw:
             ]
         )
 
-    def _with_past(self, cohorts: Sequence[Cohort]) -> list[Cohort]:
-        """Give the handles of unknown age the snapshots of their earlier puts, back to a record."""
+    def _with_records(self, cohorts: Sequence[Cohort]) -> list[Cohort]:
+        """Give the applications' handles of unknown age the time of their last recorded route."""
         # The counts do not tell the record of a put without an open_id from that of another.
         without_ids = {
             cohort.target
@@ -144,29 +140,19 @@ class Draw:
             if cohort.chooser in (Chooser.SHARED, Chooser.UNSTATED)
             and all(kind.lacks_open_id for kind in self.kinds[cohort.target])
         }
-        records = self._last_records(without_ids) if without_ids else {}
-
-        def with_past(cohort: Cohort) -> Cohort:
-            recorded_at = records.get(cohort.target) if cohort.hop == 1 else None
-            snapshots = frozenset(
-                each.snapshot_id
-                for each in self.past.get(cohort.place, ())
-                if recorded_at is None or each.until > recorded_at
-            )
-            return cohort._replace(past_snapshots=snapshots, recorded_at=recorded_at)
-
-        return [cohort if cohort.opened_under else with_past(cohort) for cohort in cohorts]
-
-    def _last_records(self, targets: Collection[Put]) -> dict[Put, int | None]:
-        """Return when MQ last recorded a route of some puts, if it was after one was lost."""
+        if not without_ids:
+            return list(cohorts)
         start = min(use.first_put for use in self.uses)
-        losses = (each.until for target in targets for each in self.past.get(target, ()))
-        since = min([start - HANDLE_AGE, *losses])
-        found = read_milestones(self.lake, targets, since, start)
-        names = {
-            target: (target.qmgr, target.object_name, target.object_qmgr) for target in targets
-        }
-        return {target: found[own].last_record for target, own in names.items() if own in found}
+        found = _read_milestones(self._during(0, start), without_ids)
+
+        def with_record(cohort: Cohort) -> Cohort:
+            target = cohort.target
+            milestones = found.get((target.qmgr, target.object_name, target.object_qmgr))
+            if milestones and target in without_ids and cohort.hop == 1:
+                return cohort._replace(recorded_at=milestones.last_record)
+            return cohort
+
+        return [cohort if cohort.opened_under else with_record(cohort) for cohort in cohorts]
 
     def _cohort_of(self, use: Use) -> Cohort:
         kinds = self.kinds[use.target]
@@ -204,8 +190,8 @@ class Draw:
         """Yield the last week, which has nearly all opens, and then ever longer periods."""
         start = min(use.first_put for use in self.uses)
         until = max(use.last_put for use in self.uses) + 1
-        for weeks in _WEEKS:
-            yield max(start - weeks * HANDLE_AGE, 0), until
+        for days in _DAYS:
+            yield max(start - days * DAY, 0), until
 
     def _during(self, since: int, until: int) -> Lake:
         return self.lake.during(TimeSpan(from_epoch_micros(since), from_epoch_micros(until)))
@@ -252,7 +238,7 @@ class Draw:
             if all(row.opened_under or row.chooser not in dated for row in rows):
                 break
             # Only the times with opens are read, which for a handle that stays open is an instant.
-            if milestones := read_milestones(self.lake, targets, *period).values():
+            if milestones := _read_milestones(self._during(*period), targets).values():
                 since = min(each.first for each in milestones)
                 until = max(each.last for each in milestones) + 1
                 earlier = _routed_puts(Counts.of_detail(self._during(since, until)), targets)
@@ -306,6 +292,29 @@ class Draw:
             .when(on_open & F.lit(self.null_open_id is None), per_snapshot(Chooser.UNSTATED))
             .otherwise(per_snapshot(Chooser.MESSAGE))
         )
+
+
+class _Milestones(NamedTuple):
+    """The microseconds at which some puts opened a handle or had their route recorded.
+
+    Attributes:
+        last_record: None if none was recorded. It can be up to ten minutes early.
+    """
+
+    first: int
+    last: int
+    last_record: int | None
+
+
+def _read_milestones(period: Lake, targets: Collection[Put]) -> dict[tuple[str, ...], _Milestones]:
+    """Return the milestones of some applications' puts by their names, from the stored counts."""
+    outcomes = puts_to(read_counts(period).outcomes, targets)
+    groups = outcomes.where(~F.col(c.BOUND) | is_recorded()).groupBy(*_NAMES)
+    first_put = F.unix_micros(c.PUT_TIME)
+    rows = groups.agg(
+        F.min(first_put), F.max(F.unix_micros(LAST_PUT)), F.max(F.when(is_recorded(), first_put))
+    ).collect()
+    return {(qmgr, name, to): _Milestones(*times) for qmgr, name, to, *times in rows}
 
 
 def _channel_of(use: Use | Cohort) -> tuple[str, int, Put]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from math import isfinite
 from typing import Final, NamedTuple
 
-from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, as_routes
+from clwl_spark.lakehouse.choices.history import History, as_routes
 from clwl_spark.lakehouse.choices.uses import RouteKey, route_key
 from clwl_spark.mq.algorithm.resolution import binds_channel
 from clwl_spark.mq.algorithm.transmit import current_xmitq
@@ -26,8 +26,10 @@ from clwl_spark.routing.paths.queues import max_depth, overflow_ending
 from clwl_spark.routing.plans.snapshot_paths import Subject
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import DAY
 
 _HELD_UP: Final = (Disposition.WAITING, Disposition.BLOCKING)
+_LONGEST_WAIT: Final = 7 * DAY
 _NEGLIGIBLE: Final = 1e-6
 
 
@@ -110,12 +112,12 @@ class Fates:
         self._known: dict[tuple[Trip, bool], list[_Known]] = defaultdict(list)
 
     def follow(self, trips: Mapping[str, Collection[Trip]]) -> dict[tuple[str, Trip], Fate]:
-        """Return the fate of each snapshot's trips. A wait must end within HANDLE_AGE."""
+        """Return the fate of each snapshot's trips. A wait must end within a week."""
         periods = self._history.periods
         if not trips:
             return {}
         since = min(periods[name].start for name in trips)
-        until = max(periods[name].stop for name in trips) + HANDLE_AGE
+        until = max(periods[name].stop for name in trips) + _LONGEST_WAIT
 
         fates: dict[tuple[str, Trip], Fate] = {}
         held_since: dict[Trip, list[str]] = defaultdict(list)

@@ -1,13 +1,12 @@
 """The routes that a put had in a lake's snapshots."""
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.choices.uses import RouteKey, Turn, route_key
-from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.read_ahead import ReadAhead
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS, TIER_OF_WAITING
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.put_plans import PutPlan, replan_with_statuses, surviving
@@ -15,14 +14,11 @@ from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.routing.plans.snapshot_paths import SnapshotPaths, Subject
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.snapshot import Snapshot, is_in
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
-from clwl_spark.tables import CLUSTER_CHANNELS, QUEUES, TABLE_CAPTURES
+from clwl_spark.tables import TABLE_CAPTURES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import DAY, LAST
+from clwl_spark.tables.timestamps import LAST
 
-HANDLE_AGE: Final = 7 * DAY
-"""How long before a put its handle is taken to have been opened, if the lake has no earlier put."""
 _COMPARED_AT_ONCE: Final = 512
 
 Routes = Mapping[RouteKey, Row]
@@ -106,6 +102,12 @@ class History:
             if period.stop > since and period.start <= until
         ]
 
+    def in_force(self, times: Iterable[int]) -> list[str]:
+        """List the snapshot of each time, unless that is before the first one."""
+        names = list(self.periods)
+        starts = [period.start for period in self.periods.values()]
+        return [names[bisect_right(starts, time) - 1] for time in times if time >= starts[0]]
+
     def plans(self, name: str, places: Collection[Put]) -> dict[Put, PutPlan]:
         """Return the plans of some puts under the snapshot `name`."""
         # Most steps of a timeline leave a sender's channels as they were in an earlier one.
@@ -145,29 +147,3 @@ class History:
             place: as_routes(surviving(plan.candidates))
             for place, plan in zip(recovered, healthy, strict=True)
         }
-
-    def names_that_lose_hosts(
-        self, lake: Lake, names: set[str], since: int, until: int
-    ) -> set[str]:
-        """Return the names that lose an instance, its target or its CLUSRCVR during a period."""
-        heads = list(
-            dict.fromkeys(
-                self.original(self.paths.heads[name]) for name in self.during(since, until)
-            )
-        )
-        if len(heads) <= 1:  # This saves reading it.
-            return set()
-        source = ReadAhead.over(lake, heads)  # A week of hourly statuses is 168 snapshots.
-        instances = (_instances(Snapshot.of(source, head), names) for head in heads)
-        return {name for earlier, later in pairwise(instances) for name, *_ in earlier - later}
-
-
-def _instances(snapshot: Snapshot, names: set[str]) -> set[tuple[str, ...]]:
-    """Return the definitions by which some names can be reached, each with a CLUSRCVR."""
-    channels = defaultdict(list)
-    for qmgr, channel in snapshot.distinct(CLUSTER_CHANNELS.name, [c.QMGR, c.CHANNEL]):
-        channels[qmgr].append(channel)
-    # A handle keeps the earlier target of an alias or remote queue.
-    columns = [c.QUEUE, c.QMGR, c.CLUSTER, c.TARGET, c.RNAME, c.RQMNAME]
-    queues = snapshot.distinct(QUEUES.name, columns, lambda column: is_in(column(c.QUEUE), names))
-    return {(*queue, channel) for queue in queues for channel in channels[queue[1]]}

@@ -13,15 +13,8 @@ from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.choices.certainty import Outlook, doomed_targets
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
 from clwl_spark.lakehouse.choices.fates import Fate, Fates, Trip
-from clwl_spark.lakehouse.choices.history import (
-    HANDLE_AGE,
-    History,
-    Open,
-    Routes,
-    as_routes,
-    merged,
-)
-from clwl_spark.lakehouse.choices.past import read_past
+from clwl_spark.lakehouse.choices.history import History, Open, Routes, as_routes, merged
+from clwl_spark.lakehouse.choices.past import Past, read_past
 from clwl_spark.lakehouse.choices.uses import (
     PutKind,
     RouteKey,
@@ -29,7 +22,6 @@ from clwl_spark.lakehouse.choices.uses import (
     read_candidates,
     read_put_kinds,
     read_uses,
-    resolved_names,
 )
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
 from clwl_spark.lakehouse.counts.reading import Counts
@@ -42,6 +34,7 @@ from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.timestamps import FIRST
 
 _TOO_LONG: Final = frozenset({2030, 2031, 2218})
 _SHARED_CLUSTER_RULES: Final = (1, 2)
@@ -103,13 +96,11 @@ def find_risks(
         use for use in uses if use.is_bound or (use.hop == 1 and null_open_id != NullOpenId.OWN)
     ]
     places = {use.place for use in may_be_kept}
-    past = read_past(lake, history, places, max(use.last_put for use in uses))
-    shrunk = _targets_that_lose_hosts(lake, history, may_be_kept)
-    for use in may_be_kept:
-        listed = as_routes(_usable(candidates.get(use.plan[c.PLAN_ID], ())))
-        had = {each.route for each in past.get(use.place, ())}
-        if use.is_on_lost_route(candidates) or not had <= listed.keys():
-            shrunk.add(use.target)
+    definitions = read_past(lake, history, places, is_complete=False)
+    places = set(filter(definitions.may_have_lost_route, places))
+    shrunk = {
+        use.target for use in may_be_kept if use.place in places or use.is_on_lost_route(candidates)
+    }
     choosing = {plan_id for plan_id, own in candidates.items() if len(own) > 1}
     targets = shrunk | {use.target for use in uses if use.plan[c.PLAN_ID] in choosing}
     if not targets:
@@ -117,7 +108,7 @@ def find_risks(
 
     uses = [use for use in uses if use.happens and use.target in targets]
     kinds = _without_harmless_lengths(read_put_kinds(counts.lake, targets), lake, history, uses)
-    draw = Draw(counts, lake, uses, kinds, null_open_id, past)
+    draw = Draw(counts, lake, uses, kinds, null_open_id)
     drawn = _drawn_routes(uses)
     rough = draw.rough_cohorts()
     suspects = targets & failed.keys()
@@ -134,18 +125,8 @@ def find_risks(
     if not suspects:
         return []
     cohorts = draw.only(suspects).cohorts()
-    return plan_privately(partial(_examine, cohorts, drawn, failed, rule_set), lake, rule_set)
-
-
-def _targets_that_lose_hosts(lake: Lake, history: History, uses: Sequence[Use]) -> set[Put]:
-    """Return the puts that lost an instance in the last week, even if none was made under it."""
-    names = {use.target: resolved_names(use.plan) for use in uses if use.hop == 1}
-    if not names:
-        return set()
-    since = min(use.first_put for use in uses) - HANDLE_AGE
-    until = max(use.last_put for use in uses)
-    shrunk = history.names_that_lose_hosts(lake, set().union(*names.values()), since, until)
-    return {target for target, own in names.items() if own & shrunk}
+    past = read_past(lake, history, {cohort.place for cohort in cohorts})
+    return plan_privately(partial(_examine, cohorts, past, drawn, failed, rule_set), lake, rule_set)
 
 
 def _without_harmless_lengths(
@@ -216,12 +197,17 @@ def _screen(
 
 def _examine(
     cohorts: Sequence[Cohort],
+    past: Past,
     drawn: _Drawn,
     failed: Mapping[Put, float],
     rule_set: RuleSet,
     source: TableSource,
 ) -> list[Risk]:
     """Return the risks of some cohorts. `failed` counts the draw's harm by target."""
+
+    def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
+        return [merged(opens) for opens in possible_opens(history, past, cohorts)]
+
     followed = _follow(History(source, rule_set), cohorts, drawn, routes_at_open)
     followed = _with_overflows(followed)
     doomed = doomed_targets([_outlook(examined, failed) for examined in followed])
@@ -283,57 +269,44 @@ def on_gateway(cohort: Cohort, put: Put) -> Cohort:
         opened_under=None,
         choices=0,
         shown=frozenset(),
-        # The channel can have opened the queue for the first message of the earlier handle.
-        past_snapshots=cohort.past_snapshots.union(filter(None, [cohort.opened_under])),
         recorded_at=None,
     )
 
 
-def routes_at_open(history: History, cohorts: Sequence[Cohort]) -> list[Routes]:
-    """Return the routes that each cohort could have chosen, unless MQ has recorded another."""
-    return [merged(opens) for opens in possible_opens(history, cohorts)]
+def possible_opens(history: History, past: Past, cohorts: Sequence[Cohort]) -> list[list[Open]]:
+    """Return the snapshots under which each cohort can have chosen, with its routes in each.
 
-
-def possible_opens(history: History, cohorts: Sequence[Cohort]) -> list[list[Open]]:
-    """Return the snapshots under which each cohort can have chosen, with its routes in each."""
-    pairs = [(cohort, _snapshots_at_open(history, cohort)) for cohort in cohorts]
+    The routes to other hosts than those that MQ has recorded are left out.
+    """
+    pairs = [(cohort, _snapshots_at_open(history, past, cohort)) for cohort in cohorts]
     at_opens = history.open_routes({(name, each.place) for each, names in pairs for name in names})
 
-    # A handle of unknown age can also be bound to a host whose channel was down all that time.
-    undated = {
-        cohort
-        for cohort in cohorts
-        if cohort.opened_under not in history.periods and cohort.recorded_at is None
-    }
-    before_outages: Mapping[Put, Routes] = {}
-    if undated:
-        first_put = min(cohort.first_put for cohort in undated)
-        earliest, *_ = history.during(first_put - HANDLE_AGE, first_put)
-        places = {cohort.place for cohort in undated}
-        before_outages = history.routes_without_outages(earliest, places)
+    # A handle of unknown age can also be older than an outage whose start the lake lacks.
+    ends: dict[Cohort, list[str]] = {}
+    places: dict[str, set[Put]] = defaultdict(set)
+    for cohort, names in pairs:
+        if cohort.opened_under not in history.periods and cohort.recorded_at is None:
+            with_routes = [name for name in names if at_opens[name, cohort.place]]
+            ends[cohort] = with_routes[:1] + with_routes[-1:]
+            for name in ends[cohort]:
+                places[name].add(cohort.place)
+    healthy = {name: history.routes_without_outages(name, own) for name, own in places.items()}
 
     all_opens = []
     for cohort, names in pairs:
-        opens = [Open(name, at_opens[name, cohort.place]) for name in names]
-        if cohort in undated and cohort.place in before_outages:
-            opens.insert(0, Open(None, before_outages[cohort.place]))
+        before_outages = (healthy[name].get(cohort.place) for name in ends.get(cohort, ()))
+        opens = [Open(None, routes) for routes in before_outages if routes]
+        opens += [Open(name, at_opens[name, cohort.place]) for name in names]
         all_opens.append([each.to(cohort.shown) if cohort.shown else each for each in opens])
     return all_opens
 
 
-def _snapshots_at_open(history: History, cohort: Cohort) -> list[str]:
+def _snapshots_at_open(history: History, past: Past, cohort: Cohort) -> list[str]:
     """Return the snapshots under which a cohort can have chosen, in order."""
     if cohort.opened_under in history.periods:
         return [cohort.opened_under]
-    since = max(cohort.first_put - HANDLE_AGE, cohort.recorded_at or 0)
-    periods = history.periods
-    past = [
-        name for name in cohort.past_snapshots if name in periods and periods[name].stop <= since
-    ]
-    past.sort(key=lambda name: periods[name].start)
-    return list(
-        dict.fromkeys(map(history.original, [*past, *history.during(since, cohort.first_put)]))
-    )
+    times = past.last_times(cohort.place, cohort.recorded_at or FIRST, cohort.first_put)
+    return list(dict.fromkeys(map(history.original, history.in_force(times))))
 
 
 def _with_overflows(followed: Sequence[_Examined]) -> list[_Examined]:

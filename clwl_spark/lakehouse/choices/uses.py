@@ -117,8 +117,7 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
     ).collect()
 
     plan_ids = sorted({plan_id for row in rows for plan_id in row[:2] if plan_id is not None})
-    names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, c.RESOLVED_OBJECT, c.RESOLVED_QMGR]
-    names += [c.RESOLUTION_PATH, "choices"]
+    names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, "choices"]
     stored = counts.lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
     # Each copy of a DIRECT publication can go to only one queue manager.
     plans = {plan[c.PLAN_ID]: plan for plan in stored if (plan["choices"] or 0) <= 1}
@@ -133,13 +132,6 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
             uses.append(Use(puts[first_id], puts[plan_id], plans[plan_id], route, *others))
     harmed = ((puts[row[0]], row[-1]) for row in rows if row.is_harmed and row[0] in puts)
     return uses, sum_by(harmed)
-
-
-def resolved_names(plan: Row) -> set[str]:
-    """Return the names whose definitions decide the routes of a plan."""
-    # Each step has the form NAME or NAME@QMGR.
-    steps = (name for step in plan[c.RESOLUTION_PATH] or () for name in step.split("@"))
-    return {plan[c.OBJECT_NAME], plan[c.RESOLVED_QMGR] or plan[c.RESOLVED_OBJECT] or "", *steps}
 
 
 def read_candidates(lake: Lake, uses: Collection[Use]) -> dict[int, list[Row]]:

@@ -257,9 +257,12 @@ def test_a_handle_stays_on_a_deleted_instance_until_something_shows_that_it_left
         daily(lake, tables, pd.concat(first_day).astype({"open_id": "Int64"}))
         later = pd.concat(day("2027-01-04T08:00Z", 2)).astype({"open_id": "Int64"})
         result = daily(lake, (), later, "2027-01-04").to_json()
+    # NEW has not put before, but can have opened the queue a month ago.
     kinds = ("UNKNOWN_CHOICE", "UNSTATED_HANDLES")
     doubts = [doubt for doubt in result["doubts"] if doubt["kind"] in kinds]
-    assert sorted(doubt["qmgr"] for doubt in doubts if doubt["since"] > "2027") == kept
+    assert sorted(doubt["qmgr"] for doubt in doubts if doubt["since"] > "2027") == sorted(
+        [*kept, "NEW"]
+    )
     assert result["verdict"] == "unknown"
 
 

@@ -377,6 +377,10 @@ class Draws:
         own = None
         if not pool.choice.visit.is_by_channel:
             own = self._handles_in(pool.snapshot_id, None if is_period else min(pool.times)[0])
+        if own and (host := self._only_host_at_open(pool)):
+            puts = f"{pool.put.target} on {pool.put.qmgr}"
+            reason = f"the handles for {puts} were opened while only {host} could be chosen"
+            return Swing(Extent(pool.deviation, pool.deviation), f"{reason}, and stay bound to it")
         swing = binding_swing(
             pool.hop,
             [route.as_reach() for route in pool.choice.routes],
@@ -387,6 +391,15 @@ class Draws:
         )
         return swing.narrowed(partial(self._exchanged_hosts, pool)) if own else swing
 
+    def _only_host_at_open(self, pool: _Pool) -> str | None:
+        """Return the host of all handles of a pool, if their opens had no other to choose."""
+        taken = [route for route in pool.choice.routes if pool.counts[route.key]]
+        # A later channel's swing is only for the messages that are expected on it.
+        binds_again = any(route.leeway != (0.0, 0.0) for route in pool.choice.routes)
+        if len(taken) != 1 or binds_again or pool.recorded or pool.astray:
+            return None
+        return taken[0].key[1] if self.kept.had_one_route(pool.put, pool.times) else None
+
     def _exchanged_hosts(self, pool: _Pool) -> Sequence[Extent] | None:
         """Return what handles can add if their rotation keeps them apart, as in the draw."""
         routes = pool.choice.routes
@@ -394,9 +407,10 @@ class Draws:
         if binds_again or pool.recorded or pool.astray or self._is_by_factor(pool):
             return None
         turns = frozenset((host, channel or "") for (_, host, channel), *_ in routes)
-        if pool.drawn.sum() != pool.passing or not self.kept.were_opened_in_turn(pool.put, turns):
-            return None
-        return _other_starts(pool).possible()
+        is_whole = pool.drawn.sum() == pool.passing
+        if is_whole and self.kept.were_opened_in_turn(pool.put, pool.times, turns):
+            return _other_starts(pool).possible()
+        return None
 
     def _older_choices(
         self, cell: Sequence[Group], meter: Meter, *, is_share: bool

@@ -15,17 +15,11 @@ from typing import Final, NamedTuple
 
 from clwl_spark.checks.binding_notes import effective_bind
 from clwl_spark.lakehouse.choices.cohorts import Chooser, Cohort, Draw
-from clwl_spark.lakehouse.choices.history import HANDLE_AGE, History, Routes, as_routes, merged
+from clwl_spark.lakehouse.choices.history import History, Open, Routes, as_routes, merged
 from clwl_spark.lakehouse.choices.past import Past, read_past
 from clwl_spark.lakehouse.choices.risks import on_gateway, possible_opens
 from clwl_spark.lakehouse.choices.rotations import is_plain_rotation
-from clwl_spark.lakehouse.choices.uses import (
-    RouteKey,
-    Turn,
-    read_put_kinds,
-    read_uses,
-    resolved_names,
-)
+from clwl_spark.lakehouse.choices.uses import RouteKey, Turn, read_put_kinds, read_uses
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.runs.stated_handles import stated_handles
@@ -40,13 +34,15 @@ from clwl_spark.routing.paths.put_plans import EXPECTED_SHARE, surviving
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import group_by
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import HOUR, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.timestamps import HOUR, LAST, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts
 
 _WITHOUT_OPEN_ID: Final = (Chooser.SHARED, Chooser.UNSTATED)
 _Key = tuple[str, Put]
 """A snapshot, and an application's put under it."""
+_Times = Collection[tuple[datetime, str]]
+"""Some hours, each with a snapshot that is in force in it."""
 
 
 class KeptChoice(NamedTuple):
@@ -80,6 +76,18 @@ class KeptChoice(NamedTuple):
         return messages if self.is_by_channel else min(messages, cohort.messages)
 
 
+class Staying(NamedTuple):
+    """A choice that would be kept under a later snapshot, and those under which it can be made."""
+
+    kept: KeptChoice
+    opened_under: Collection[str]
+
+    def is_in_use(self, hour: datetime, snapshot_id: str, put: Put) -> bool:
+        cohort = self.kept.cohort
+        is_own = (cohort.snapshot_id, cohort.target) == (snapshot_id, _without_options(put))
+        return is_own and _is_in_use(cohort, hour)
+
+
 class _Kept(NamedTuple):
     """The kept choices, and each cohort with the snapshots under which it had a lost route."""
 
@@ -102,7 +110,8 @@ class KeptRoutes:
         self._counts = counts
         self._paths_of = paths_of
         self._whole_lake = context.for_all_time().lake
-        self.were_opened_in_turn = cache(self._find_if_in_turn)
+        self._cohorts_of = cache(lambda target: self._read_cohorts([target]))
+        self._is_plain_rotation = cache(self._find_if_plain)
 
     def of(self, hour: datetime, snapshot_id: str, put: Put) -> list[KeptChoice]:
         """Return the kept choices that have messages of a put in an hour."""
@@ -117,17 +126,71 @@ class KeptRoutes:
             if _is_in_use(cohort, hour)
         }
 
-    def _find_if_in_turn(self, put: Put, turns: frozenset[Turn]) -> bool:
-        """Return whether an application's handles all got their hosts from one plain rotation."""
-        cohorts = [each for each in self._read_cohorts([_without_options(put)]) if each.hop == 1]
-        periods = [self._history.periods.get(cohort.opened_under or "") for cohort in cohorts]
-        known = [period for period in periods if period]
-        if not known or len(known) < len(periods) or any(each.is_partly_shown for each in cohorts):
+    def staying_under(self, snapshot_id: str, puts: Collection[Put]) -> list[Staying]:
+        """Return the handles of some puts that can keep a route which a later snapshot lacks."""
+        paths = self._paths_of(snapshot_id)
+        cohorts = self._read_cohorts({_without_options(put) for put in puts})
+        by_target = group_by(cohorts, lambda cohort: cohort.target)
+        for put in puts:
+            own = by_target.get(_without_options(put), [])
+            for of_snapshot in group_by(own, lambda cohort: cohort.snapshot_id).values():
+                cohorts += self._at_unused_gateways((snapshot_id, put), of_snapshot, ())
+        bound = [cohort for cohort in dict.fromkeys(cohorts) if cohort.is_bound]
+        if not bound:
+            return []
+        past = read_past(self._whole_lake, self._history, {cohort.place for cohort in bound})
+        # A handle of unknown age can also have been opened since its last put.
+        until = self._history.periods.get(snapshot_id, range(LAST - 1, LAST)).start
+        waiting = [cohort._replace(first_put=until) for cohort in bound]
+        all_opens = possible_opens(self._history, past, waiting)
+
+        flows = paths.flows({cohort.put for cohort in bound})
+        staying = []
+        for cohort, possible in zip(bound, all_opens, strict=True):
+            now = flows[cohort.put].flow_hops[0]
+            opens = [
+                each
+                for each in _still_open(cohort, possible, now.hop)
+                if _lost(now.hop, each.routes)
+            ]
+            if opens:
+                then = _with_routes(paths, now.hop, merged(opens))
+                names = {each.snapshot_id for each in opens if each.snapshot_id}
+                staying.append(Staying(KeptChoice(cohort, now, then, is_only_handle=False), names))
+        return staying
+
+    def were_opened_in_turn(self, put: Put, times: _Times, turns: frozenset[Turn]) -> bool:
+        """Return whether some hours' handles all got their hosts from one plain rotation."""
+        cohorts = self._dated_handles(put, times)
+        if not cohorts or any(cohort.is_partly_shown for cohort in cohorts):
             return False
-        since = from_epoch_micros(max(min(period.start for period in known), 0))
-        until = from_epoch_micros(min(max(period.stop for period in known), self._period.stop))
-        counts = read_counts(self._whole_lake.during(TimeSpan(since, until)))
-        return is_plain_rotation(counts, put.qmgr, turns)
+        periods = [self._history.periods[cohort.opened_under or ""] for cohort in cohorts]
+        since = max(min(period.start for period in periods), 0)
+        until = min(max(period.stop for period in periods), self._period.stop)
+        return self._is_plain_rotation(put.qmgr, range(since, until), turns)
+
+    def had_one_route(self, put: Put, times: _Times) -> bool:
+        """Return whether each of some hours' handles was opened while it had only one route."""
+        cohorts = self._dated_handles(put, times)
+        if not cohorts or any(each.opened_under == each.snapshot_id for each in cohorts):
+            return False
+        all_opens = possible_opens(self._history, Past(), cohorts)
+        return all(len(merged(opens)) == 1 for opens in all_opens)
+
+    def _dated_handles(self, put: Put, times: _Times) -> list[Cohort]:
+        """Return an application's cohorts in some hours; none unless the lake has every open."""
+        cohorts = [
+            cohort
+            for cohort in self._cohorts_of(_without_options(put))
+            if cohort.hop == 1
+            and any(name == cohort.snapshot_id and _is_in_use(cohort, hour) for hour, name in times)
+        ]
+        is_dated = all(cohort.opened_under in self._history.periods for cohort in cohorts)
+        return cohorts if is_dated else []
+
+    def _find_if_plain(self, qmgr: str, period: range, turns: frozenset[Turn]) -> bool:
+        span = TimeSpan(from_epoch_micros(period.start), from_epoch_micros(period.stop))
+        return is_plain_rotation(read_counts(self._whole_lake.during(span)), qmgr, turns)
 
     @cached_property
     def _kept(self) -> _Kept:
@@ -140,13 +203,15 @@ class KeptRoutes:
             lambda cohort: (cohort.snapshot_id, cohort.target),
         )
         cohorts = {key: by_target.get((key[0], _without_options(key[1])), []) for key in keys}
-        self._add_keeping(cohorts, kept)
+        hops = (hop for key in keys for hop in self._bindable[key])
+        past = read_past(self._whole_lake, self._history, {hop.place for hop in hops})
+        self._add_keeping(cohorts, past, kept)
 
         # A handle can also be on a gateway that the draw does not use, whose channel has its own.
         unused = {
             key: [*self._at_unused_gateways(key, cohorts[key], kept.choices[key])] for key in keys
         }
-        self._add_keeping(unused, kept)
+        self._add_keeping(unused, past, kept)
         return kept
 
     @cached_property
@@ -156,10 +221,13 @@ class KeptRoutes:
         bound = {group.put for group in groups if group.path.is_bound}
         hops: dict[_Key, Sequence[Hop]] = {}
         for snapshot_id, put in dict.fromkeys((each.snapshot_id, each.put) for each in groups):
-            if put in bound or self._null_open_id != NullOpenId.OWN:
-                of_put = self._paths_of(snapshot_id).flow(put).hops
-                if put in bound or effective_bind(of_put[0]) == Bind.ON_OPEN:
-                    hops[snapshot_id, put] = of_put
+            first, *later = self._paths_of(snapshot_id).flow(put).hops
+            may_share = (
+                self._null_open_id != NullOpenId.OWN and effective_bind(first) == Bind.ON_OPEN
+            )
+            has_channel = any(map(_binds_channel, later))
+            if put in bound or may_share or has_channel:
+                hops[snapshot_id, put] = [first, *later]
         return hops
 
     @cached_property
@@ -167,25 +235,16 @@ class KeptRoutes:
         hours = [to_epoch_micros(group.hour) for group in self._counts.groups]
         return range(min(hours), max(hours) + HOUR)
 
-    @cached_property
-    def _past(self) -> Past:
-        places = {_without_options(hop.place) for hops in self._bindable.values() for hop in hops}
-        return read_past(self._whole_lake, self._history, places, self._period.stop)
-
     def _suspects(self) -> list[_Key]:
         """Return the puts that can be bound, and can have had a route that they now lack."""
         if not self._bindable:
             return []
-        hops = [hop for of_put in self._bindable.values() for hop in of_put]
-        names = {name for hop in hops for name in resolved_names(hop.plan)}
-        shrunk = self._history.names_that_lose_hosts(
-            self._whole_lake, names, self._period.start - HANDLE_AGE, self._period.stop
-        )
+        places = {hop.place for of_put in self._bindable.values() for hop in of_put}
+        definitions = read_past(self._whole_lake, self._history, places, is_complete=False)
+        shrunk = set(filter(definitions.may_have_lost_route, places))
 
         def is_suspect(hop: Hop) -> bool:
-            had = [each.route for each in self._past.get(_without_options(hop.place), ())]
-            routes = [*as_routes(hop.candidates), *had]
-            return _lost(hop, routes) or not shrunk.isdisjoint(resolved_names(hop.plan))
+            return hop.place in shrunk or _lost(hop, as_routes(hop.candidates))
 
         return [key for key, of_put in self._bindable.items() if any(map(is_suspect, of_put))]
 
@@ -197,9 +256,11 @@ class KeptRoutes:
             if use.happens and use.target in targets and use.snapshot_id in self._history.periods
         ]
         kinds = read_put_kinds(counts.lake, targets)
-        return Draw(counts, self._whole_lake, uses, kinds, self._null_open_id, self._past).cohorts()
+        return Draw(counts, self._whole_lake, uses, kinds, self._null_open_id).cohorts()
 
-    def _add_keeping(self, cohorts: Mapping[_Key, Sequence[Cohort]], kept: _Kept) -> None:
+    def _add_keeping(
+        self, cohorts: Mapping[_Key, Sequence[Cohort]], past: Past, kept: _Kept
+    ) -> None:
         """Add the cohorts that can be on a lost route. Those added before lead to more gateways."""
         open_cohorts = [
             (key, cohort)
@@ -207,13 +268,14 @@ class KeptRoutes:
             for cohort in own
             if cohort.is_bound and cohort.opened_under != cohort.snapshot_id
         ]
-        all_opens = possible_opens(self._history, [cohort for _, cohort in open_cohorts])
+        all_opens = possible_opens(self._history, past, [cohort for _, cohort in open_cohorts])
         at_places = Counter((key, each.place) for key, own in cohorts.items() for each in own)
         flow_hops = {key: self._flow_hops(key, kept.choices[key]) for key in cohorts}
-        for (key, cohort), opens in zip(open_cohorts, all_opens, strict=True):
+        for (key, cohort), possible in zip(open_cohorts, all_opens, strict=True):
             now = flow_hops[key].get(cohort.place)
             if now is None or (cohort.hop == 1 and effective_bind(now.hop) == Bind.NOT_FIXED):
                 continue
+            opens = _still_open(cohort, possible, now.hop)
             kept.opens[key] += [
                 (cohort, self._history.original(each.snapshot_id))
                 for each in opens
@@ -238,9 +300,7 @@ class KeptRoutes:
         )
         used = {cohort.place for cohort in cohorts}
         for place, flow_hop in self._flow_hops(key, known).items():
-            plan = flow_hop.hop.plan
-            binds = binds_channel(place.request(""), plan[c.KIND], plan[c.BIND_DEFAULT])
-            if binds and place not in used and flow_hop.next_hops:
+            if _binds_channel(flow_hop.hop) and place not in used and flow_hop.next_hops:
                 yield on_gateway(whole, place)
 
     def _flow_hops(self, key: _Key, known: Iterable[KeptChoice]) -> dict[Put, FlowHop]:
@@ -261,6 +321,22 @@ class KeptRoutes:
     def _null_open_id(self) -> NullOpenId | None:
         setting = self._context.settings.null_open_id
         return NullOpenId(setting) if setting else stated_handles(self._whole_lake)
+
+
+def _binds_channel(hop: Hop) -> bool:
+    return binds_channel(hop.place.request(""), hop.plan[c.KIND], hop.plan[c.BIND_DEFAULT])
+
+
+def _still_open(cohort: Cohort, opens: Sequence[Open], now: Hop) -> Sequence[Open]:
+    """Replace a channel's routes that are gone, because it then opens the queue again (P51)."""
+    turns = {route.turn for route in as_routes(now.candidates)}
+    if cohort.chooser != Chooser.CHANNEL or all(key.turn in turns for key in merged(opens)):
+        return opens
+    remaining = [
+        Open(name, {key: row for key, row in routes.items() if key.turn in turns})
+        for name, routes in opens
+    ]
+    return [*remaining, Open(cohort.snapshot_id, as_routes(surviving(now.candidates)))]
 
 
 def _is_in_use(cohort: Cohort, hour: datetime) -> bool:

@@ -2,6 +2,7 @@
 
 A snapshot alone shows only where new opens go. In the hours whose puts had the routes that it
 gives them, the stored rows also show the older handles, their order, and the recorded routes.
+If a put has not been made since its routes changed, its handles can stay where they are.
 
 Source: SEMANTICS 11.
 """
@@ -9,17 +10,20 @@ Source: SEMANTICS 11.
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from datetime import datetime
-from functools import cache
+from functools import cache, cached_property
+from itertools import takewhile
 from operator import attrgetter
 from typing import Final
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.runs import newest_run
+from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import group_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
@@ -29,6 +33,7 @@ from clwl_spark.tools.assertions.intent_checks.draws import Draws
 from clwl_spark.tools.assertions.intent_checks.hourly import BadHour, HourlyCheck, is_hourly
 from clwl_spark.tools.assertions.intent_checks.proposed import hour_text
 from clwl_spark.tools.assertions.intent_checks.routed import Group, RoutedCounts
+from clwl_spark.tools.assertions.intent_checks.staying import StayingHandles
 from clwl_spark.tools.assertions.intent_checks.targets import Instances, NotEvaluatedError, Targets
 from clwl_spark.tools.assertions.model import Fact, LoadFact, ShareFact, StandbyFact, matches
 from clwl_spark.tools.assertions.results import (
@@ -75,8 +80,46 @@ class _RealHandles:
         self._draws = Draws(context, paths.rule_set, counts, Causes(context).returned_at)
         self._has_same_routes = cache(self._compare_routes)
         self._are_all_routed = cache(lambda: count_backlog(context.for_all_time().lake) == 0)
+        self._staying = StayingHandles(self._draws, paths, self._standbys, self._before_change())
 
     def corrected(self, result: AssertionResult) -> AssertionResult:
+        found = self._in_stored_hours(result)
+        if found.verdict != AssertionVerdict.PASSED:
+            return found
+        statement = result.assertion.statement
+        groups = _groups_of(statement.fact, self._draws.counts.groups)
+        doubt = self._staying.doubt(statement, groups, result.figures, self._targets)
+        if doubt is None:
+            return found
+        case = CaseResult(result.worst.case if result.worst else "", doubt)
+        return replace(found, verdict=AssertionVerdict.UNKNOWN, worst=case, failing=(case,))
+
+    def _before_change(self) -> list[Group]:
+        """Return the groups with the last routes of each put that the snapshot will route anew."""
+        order = snapshot_catalog(self._context.lake).ordered
+        checked = self._paths.network.snapshot_id
+        # A snapshot without a start is a proposal, which would follow all others.
+        dated = (head.snapshot_id for head in order if head.valid_from is not None)
+        earlier = takewhile(lambda name: name != checked, dated)
+        positions = {name: position for position, name in enumerate(earlier)}
+        groups = []
+        for put, own in group_by(self._draws.counts.groups, attrgetter("put")).items():
+            names = {group.snapshot_id for group in own}
+            if put.object_type != ObjectType.QUEUE or not names <= positions.keys():
+                continue
+            last = max(names, key=positions.__getitem__)
+            if not self._has_same_routes(last, put):
+                routes = {name: _routes(self._draws.paths_of(name), put) for name in names}
+                groups += [group for group in own if routes[group.snapshot_id] == routes[last]]
+        return groups
+
+    @cached_property
+    def _targets(self) -> Targets:
+        network = self._paths.network
+        names = SnapshotAnswers(network, self._paths.rule_set).network()
+        return Targets(Instances.of([network.snapshot]), names)
+
+    def _in_stored_hours(self, result: AssertionResult) -> AssertionResult:
         groups = _groups_of(result.assertion.statement.fact, self._draws.counts.groups)
         has_records = any(group.path.recorded_on or group.confirmed for group in groups)
         # Only the draw shows whether the rotation keeps some handles apart.
@@ -110,13 +153,10 @@ class _RealHandles:
     def _as_in_the_job(
         self, result: AssertionResult, is_judged: Callable[[datetime], bool]
     ) -> AssertionResult:
-        network = self._paths.network
-        names = SnapshotAnswers(network, self._paths.rule_set).network()
         check = HourlyCheck(
             self._context, self._draws, self._facts, self._standbys, is_judged=is_judged
         )
-        targets = Targets(Instances.of([network.snapshot]), names)
-        bad_hours = check.bad_hours(result.assertion.statement, targets)
+        bad_hours = check.bad_hours(result.assertion.statement, self._targets)
         case = result.worst.case if result.worst else ""
         if not bad_hours:
             found = CaseResult(case, "it holds in each hour, for the real handles and routes")

@@ -22,7 +22,7 @@ from clwl_spark.mq.vocabulary import Bind, NullOpenId, RouteSource, Via
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import distinct_rows, to_arrow
-from clwl_spark.tables import ROUTE_PLANS
+from clwl_spark.tables import QUEUES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_PATHS
 from clwl_spark.tables.counts import PATHS
@@ -207,8 +207,14 @@ class RoutedCounts:
         plans = self._lake.read_or_empty(ROUTE_PLANS.name)
         is_alias = F.col(c.RESOLVED_OBJECT) != F.col(c.OBJECT_NAME)
         plans = plans.where(is_alias & matches_any(c.RESOLVED_OBJECT, queues))
+        # A handle can be older than its first put, so a target counts even if no put has met it.
+        target_name = F.concat_ws("", c.TARGET, c.RNAME)
+        defined = self._lake.read_or_empty(QUEUES.name).withColumn(c.TARGET, target_name)
+        defined = defined.where((F.col(c.TARGET) != "") & matches_any(c.TARGET, queues))
+        named = plans.select(c.QMGR, c.OBJECT_NAME, c.RESOLVED_OBJECT)
+        named = named.union(defined.select(c.QMGR, c.QUEUE, c.TARGET))
         aliases = defaultdict(set)
-        for qmgr, name, target in distinct_rows(plans, c.QMGR, c.OBJECT_NAME, c.RESOLVED_OBJECT):
+        for qmgr, name, target in distinct_rows(named, *named.columns):
             aliases[qmgr, name].add(target)
         return dict(aliases)
 

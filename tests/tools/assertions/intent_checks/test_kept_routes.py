@@ -4,8 +4,11 @@ In each estate, APP puts to Q, which A and B share and which binds on open. Over
 lose a host. Each estate exists twice, once for each host, so that the draw is lucky in one.
 """
 
+# ruff: noqa: PT009  (`assert_` is our method)
+
 import json
 from datetime import UTC, datetime, timedelta
+from itertools import product
 
 import pandas as pd
 import pytest
@@ -168,3 +171,116 @@ def test_a_handle_of_unknown_age_counts_for_the_earlier_target_of_its_alias(tmp_
     for fact, verdict in expected.items():
         assert (gates[fact]["assessment"] or {"verdict": "ok"})["verdict"] == verdict, gates[fact]
         assert any("09:00" in row["until"] for row in gates[fact]["rows"]) == (verdict != "ok")
+
+
+@pytest.mark.slow
+def test_assert_counts_the_handles_that_can_stay_before_anything_is_put(tmp_path):
+    def expected(name, kind, lost, other):
+        if kind in STANDBYS:
+            return {f"standby({name}.Q on {name}.{lost})": kind == "NEEDED"}
+        # The puts of NEW have handles of five messages each.
+        is_safe = kind in ("OWN", "SEEN", "NEW")
+        facts = {
+            f"load({name}.Q on {name}.{lost}) <= 40 per hour": is_safe,
+            f"load({name}.Q on *) <= 60 per hour": True,
+        }
+        if kind not in ("DOWN", "GONE"):
+            facts[f"share({name}.Q to {name}.{other}) >= 90%"] = is_safe
+        return facts
+
+    passes = {fact: holds for each in ESTATES for fact, holds in expected(*each).items()}
+    file = tmp_path / "intent.yml"
+    file.write_text(json.dumps({"assertions": [{"name": fact, "fact": fact} for fact in passes]}))
+    messages = puts(0)
+    is_short = messages["qmgr"].str.startswith("NEW")
+    messages.loc[is_short, "open_id"] = messages.index[is_short] // 5
+    with cw.lake(tmp_path / "lake", create=True, settings={"null_open_id": "own"}) as lake:
+        run_job(lake, 0, messages)
+        lake.ingest(site(1), valid_from=FIRST_DAY + timedelta(days=1), time_zone="UTC")
+        results = lake.assert_(file).to_json()["results"]
+    assert {result["name"]: result["verdict"] for result in results} == {
+        fact: "PASSED" if holds else "UNKNOWN" for fact, holds in passes.items()
+    }
+
+
+@pytest.mark.slow
+def test_a_handle_of_unknown_age_can_be_a_month_older_than_its_first_put(tmp_path):
+    """The first puts come a month after B was suspended. The draw avoids one of two gateways."""
+    names = ("KEPT", "CUT", "SHUT", "LATE")
+
+    def tables(day):
+        channels = [(name, "PAY", {"suspended": False}) for name in ("APP", "A", "G1", "G2")]
+        channels += [("B", "PAY", {"suspended": day > 0})]
+        channels += [(name, "EDGE", {"suspended": False}) for name in ("SHOP", "G1", "G2")]
+        bound = {"defbind": "OPEN", "put_enabled": True}
+        queues = [("A", name, "PAY", bound) for name in ("OLD", "NEW")]
+        queues.append(
+            ("APP", "IN", "", bound | {"qtype": "QALIAS", "target": "NEW" if day else "OLD"})
+        )
+        for name, prefix in product(names, ("", "G.")):
+            queues.append(("A", prefix + name, "PAY", bound))
+            if name != ("CUT" if day else "LATE"):
+                is_shut = day > 0 and name in ("SHUT", "LATE")
+                queues.append(("B", prefix + name, "PAY", bound | {"put_enabled": not is_shut}))
+        queues += [(name, "ANY", "EDGE", bound | {"qtype": "QREMOTE"}) for name in ("G1", "G2")]
+        at = FIRST_DAY + timedelta(days=day)
+        return {name: rows.assign(at=at) for name, rows in tables_of(channels, queues).items()}
+
+    expected = {
+        "load(KEPT on B) <= 10 per hour": "unknown",
+        "load(OLD on A) <= 10 per hour": "unknown",
+        "load(G.KEPT on B) <= 10 per hour": "unknown",
+        "load(LATE on B) <= 10 per hour": "ok",
+        "load(G.LATE on B) <= 10 per hour": "ok",
+        "share(G.CUT to A) >= 90%": "ok",
+    }
+    file = tmp_path / "intent.yml"
+    file.write_text(json.dumps({"assertions": [{"name": each, "fact": each} for each in expected]}))
+    history = {name: pd.concat([tables(day)[name] for day in (0, 1, 30)]) for name in tables(0)}
+    targets = [("APP", name, "", None) for name in (*names, "IN")]
+    targets += [("SHOP", f"G.{name}", "ANY", 1) for name in names]
+    times = pd.date_range(FIRST_DAY + timedelta(days=30), periods=60, freq="1min")
+    columns = ["qmgr", "object_name", "object_qmgr", "open_id", "put_time"]
+    messages = pd.DataFrame([(*each, time) for each in targets for time in times], columns=columns)
+    job = {"as_of": "at", "time_zone": "UTC", "feed": "pay", "period": "2027-01-06"}
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        night = lake.daily(history, messages.astype({"open_id": "Int64"}), gates=file, **job)
+    gates = {gate["gate"]: gate for gate in night.to_json()["validate_outcomes"]["results"]}
+    found = {fact: (gates[fact]["assessment"] or {"verdict": "ok"})["verdict"] for fact in expected}
+    assert found == expected
+    kinds = ("UNKNOWN_CHOICE", "UNSTATED_HANDLES")
+    doubts = [doubt for doubt in night.to_json()["doubts"] if doubt["kind"] in kinds]
+    # A channel opens the queue again if its instance is gone, and an application does not.
+    assert sorted((doubt["qmgr"], doubt["subject"].split("@")[0]) for doubt in doubts) == [
+        ("APP", "CUT"),
+        ("APP", "SHUT"),
+        ("SHOP", "G.SHUT"),
+    ]
+
+
+@pytest.mark.slow
+def test_handles_that_reopen_during_a_suspension_break_a_share_only_afterwards(tmp_path):
+    def tables(hour):
+        channels = [(name, "PAY", {"suspended": (name, hour) == ("B", 9)}) for name in "ABC"]
+        queues = [(host, "Q", "PAY", {"defbind": "OPEN"}) for host in "AB"]
+        at = FIRST_DAY + timedelta(hours=hour)
+        return {name: rows.assign(at=at) for name, rows in tables_of(channels, queues).items()}
+
+    history = {name: pd.concat(tables(hour)[name] for hour in (0, 9, 10)) for name in tables(0)}
+    times = pd.date_range(FIRST_DAY + timedelta(hours=8), periods=240, freq="1min")
+    handles = [1, 2] * 45 + [3, 4] * 75  # Both are opened again at 09:30.
+    messages = pd.DataFrame(
+        {"qmgr": "C", "object_name": "Q", "put_time": times, "open_id": handles}
+    )
+    fact = "share(Q to A) between 45% and 55%"
+    window = {"qmgr": "B", "since": "2026-12-07 09:00", "until": "2026-12-07 10:00"}
+    file = tmp_path / "intent.yml"
+    file.write_text(json.dumps({"assertions": [fact], "maintenance": [window]}))
+    job = {"as_of": "at", "time_zone": "UTC", "feed": "pay", "period": "2026-12-07"}
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        night = lake.daily(history, messages, gates=file, **job, fail_on="harm")
+    gates = {gate["gate"]: gate for gate in night.to_json()["validate_outcomes"]["results"]}
+    (breach,) = gates[fact]["rows"]
+    assert (night.verdict, night.failed) == ("harm", True)
+    assert "10:00" in breach["since"]
+    assert "12:00" in breach["until"]
