@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import cache
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -74,11 +75,17 @@ class ColumnHistory:
         self._hour = cache(lambda half_hour: to_local(half_hour * HALF_HOUR, zone) // HOUR)
         self._samples = cache(self._read_samples)
         self._earlier: dict[str, list[Sender]] = defaultdict(list)
+        self._seen: dict[str, set[str]] = defaultdict(set)
         compared = timedelta(days=_COMPARED_DAYS + 1)
         for load in loads:
             if load[SENDERS] and load[LAST_RECORD] and start - load[LAST_RECORD] < compared:
-                for qmgr, sender in senders_of(load).items():
-                    self._earlier[qmgr].append(sender)
+                self.add(senders_of(load))
+
+    def add(self, senders: Mapping[str, Sender]) -> None:
+        """Add an input, with which those of later days are compared."""
+        for qmgr, sender in senders.items():
+            self._earlier[qmgr].append(sender)
+            self._seen[qmgr].update(sender.columns, sender.filled)
 
     def compare(
         self,
@@ -168,11 +175,12 @@ class ColumnHistory:
         self, qmgr: str, column: str, day: int, hours_of_day: frozenset[int]
     ) -> list[_Sample]:
         """Return the samples of some hours on the days before one; none if no put had a value."""
-        earlier = self._earlier[qmgr]
-        if not any(column in (*sender.columns, *sender.filled) for sender in earlier):
+        if column not in self._seen[qmgr]:
             return []
         samples = []
-        for sender in earlier:
+        for sender in self._earlier[qmgr]:
+            if self._hour(sender.first + len(sender.puts)) // HOURS < day - _COMPARED_DAYS:
+                continue
             is_expected = column in sender.columns
             values = sender.puts if is_expected else sender.filled.get(column)
             positions = _positions_by_day(sender, self._hour, hours_of_day)
@@ -208,7 +216,7 @@ def note_lost_columns(
     `surveyed` has the counts of the inputs that Spark holds, by load ID. The files that the
     executors have read together count for the first of them.
     """
-    counts = {
+    counts: dict[str, Mapping[str, HalfHours]] = {
         file.load_id: _count_rows(file.rows[MESSAGES.name])
         for file in files
         if file.fields and MESSAGES.name in file.rows
@@ -219,8 +227,9 @@ def note_lost_columns(
         return
     loads = (load for load in current_loads(lake) if not FeedPeriod.of_load(load[LOAD_ID]))
     history = ColumnHistory(loads, min(times.first for _, times in tables), lake_zone(lake))
-    for file, times in tables:
+    for file, times in sorted(tables, key=itemgetter(1)):
         senders, lost = history.compare(_latest_days(counts[file.load_id]), options.unmapped)
+        history.add(senders)
         file.sender_counts = senders_to_text(senders)
         first, last = map(to_epoch_micros, times)
         for column, by_sender in lost.items():

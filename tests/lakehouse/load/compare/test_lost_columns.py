@@ -94,3 +94,16 @@ def test_each_entrance_misses_a_column_until_it_is_unmapped(spark, tmp_path, mon
         assert load(lake, range(3, 4), None) == lost
         assert load(lake, range(4, 5), None, fields={"object_qmgr": ""}) == lost
         assert load(lake, range(7, 8), None) == lost
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_the_files_of_one_load_are_compared_in_the_order_of_their_days(spark, tmp_path):
+    for name, day, length in (("b.csv", 0, 900), ("a.csv", 1, None)):
+        times = pd.date_range(MONDAY + timedelta(days=day), periods=24, freq="h")
+        rows = {"qmgr": "WEB", "object_name": "IN", "put_time": times, "msg_length": length}
+        pd.DataFrame(rows).to_csv(tmp_path / name, index=False)
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        lake.load(tmp_path / "a.csv", tmp_path / "b.csv")
+        doubts = [row for row in lake.view("doubts").collect() if row.kind == "LOST_COLUMN"]
+    assert [(doubt.subject, doubt.size) for doubt in doubts] == [(str(tmp_path / "a.csv"), 24)]
