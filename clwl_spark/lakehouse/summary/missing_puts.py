@@ -13,7 +13,7 @@ from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, tzinfo
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 from typing import Final
 
 import pyarrow as pa
@@ -81,12 +81,14 @@ class _Source:
     Attributes:
         loaded_until: as for `find_shortfalls`.
         stated_empty: the days without puts that the setting `max_empty_days` allows.
+        resting: its days of rest, which the other working days of its first weeks do not predict.
     """
 
     feed: str
     senders: Mapping[str, PutsByHour]
     rule: VolumeRule
     loaded_until: Mapping[str, int]
+    resting: frozenset[int]
     stated_empty: frozenset[int] = frozenset()
 
     @property
@@ -158,7 +160,9 @@ def check_volumes(inquiry: Inquiry, *, expects_puts: bool = False) -> Inquiry:
     feeds = list(_read_feeds(inquiry, history_start))
     senders = _without_retired(lake, senders, feeds) or senders
     rule = _rule_of_lake(inquiry, senders, feeds)
-    whole = _Source("", senders, rule, _waiting_senders(feeds, senders))
+    last_day = max([_newest_hour(senders) // HOURS, *chain(*(feed.resting for feed in feeds))])
+    resting = _rest_days(senders, last_day)
+    whole = _Source("", senders, rule, _waiting_senders(feeds, senders), resting)
 
     # Keep the stored doubts that begin before `first_day`, and find later shortfalls afresh.
     start = _midnight(first_day, zone)
@@ -211,7 +215,11 @@ def _new_doubts(
         known_until=dict(ends),
         loaded_until=source.loaded_until,
     )
-    found = (_shortfall_doubt(shortfall, source, zone) for shortfall in shortfalls)
+    found = (
+        _shortfall_doubt(shortfall, source, zone)
+        for shortfall in shortfalls
+        if not source.resting >= {hour // HOURS for hour in range(shortfall.since, shortfall.until)}
+    )
     return [doubt for doubt in found if not _is_covered(doubt, known)]
 
 
@@ -247,8 +255,10 @@ def _read_feeds(inquiry: Inquiry, since: datetime) -> Iterator[_Source]:
             # An export that breaks off has few puts, but its period says how far it should reach.
             # The empty days after that are holes of the feed.
             end_of_day = (_newest_hour(volume.puts) // HOURS + 1) * HOURS
-            end = min(to_local(volume.delivered.end - 1, zone) // HOUR + 1, end_of_day)
-            yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end}, stated_empty)
+            last_hour = to_local(volume.delivered.end - 1, zone) // HOUR
+            end = min(last_hour + 1, end_of_day)
+            resting = _rest_days(volume.puts, last_hour // HOURS)
+            yield _Source(feed, volume.puts, rule, {ALL_SENDERS: end}, resting, stated_empty)
 
 
 def _without_retired(
@@ -309,6 +319,12 @@ def _rule_of_lake(
 
 def _busy_days(senders: Mapping[str, PutsByHour]) -> set[int]:
     return {hour // HOURS for by_hour in senders.values() for hour in by_hour}
+
+
+def _rest_days(senders: Mapping[str, PutsByHour], last_day: int) -> frozenset[int]:
+    busy = {_EPOCH + timedelta(days=day) for day in _busy_days(senders)}
+    days = {_EPOCH + timedelta(days=day) for day in range((min(busy) - _EPOCH).days, last_day + 1)}
+    return frozenset((day - _EPOCH).days for day in rest_days(busy, days - busy))
 
 
 def _stated_empty_days(senders: Mapping[str, PutsByHour], settings: Settings) -> frozenset[int]:

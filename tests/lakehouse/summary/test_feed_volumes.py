@@ -72,3 +72,16 @@ def test_a_broken_feed_fails_only_its_own_job_and_a_young_one_is_still_learning(
         missing = [("MISSING_PUTS", "feed pay", "WEB")]
         assert job("pay", ["WEB"], range(4, 5), per_day=2) == ("unknown", missing, [])
         assert job("clicks", ["WEB", "TILL"], range(4, 5)) == ("ok", [], [])
+
+
+@pytest.mark.full
+@pytest.mark.slow
+def test_a_backfill_of_two_weeks_from_sunday_to_thursday_misses_no_friday(spark, tmp_path):
+    times = pd.date_range(day(6), day(20), freq="20min", inclusive="left")
+    times = times[~times.day_name().isin(["Friday", "Saturday"])]
+    puts = pd.DataFrame({"qmgr": "WEB", "object_name": "IN", "put_time": times})
+    with cw.lake(tmp_path, spark=spark, create=True) as lake:
+        job = lake.daily(
+            topology=TOPOLOGY, valid_from=MONDAY, records=puts, feed="pay", period=(day(6), day(20))
+        )
+    assert (job.verdict, job.to_json()["doubts"]) == ("ok", [])
