@@ -35,13 +35,13 @@ def load(days, each, loaded, unloaded=None):
     }
 
 
-def test_the_newest_delivery_of_a_day_holds_and_days_without_counts_are_undelivered():
+def test_the_newest_delivery_of_a_day_holds_and_unloaded_days_are_undelivered():
     loads = [
         load(range(1), 1, loaded=10),
         load(range(6), 2, loaded=11),
         load(range(1, 2), 3, loaded=12),
         load(range(2, 3), 4, loaded=9, unloaded=13),
-        load(range(4, 5), None, loaded=14),
+        load(range(4, 5), None, loaded=14, unloaded=14),
     ]
     volume = read_feed_volume(loads, MONDAY, UTC)
     first = int(MONDAY.timestamp()) // 86_400
