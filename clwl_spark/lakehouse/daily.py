@@ -14,6 +14,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.feeds import may_be_empty
 from clwl_spark.lakehouse.coverage.schedules import store_schedule
 from clwl_spark.lakehouse.findings.marks import expect_checks
+from clwl_spark.lakehouse.findings.unreported import mark_breaches_reported
 from clwl_spark.lakehouse.intent import (
     mark_intent_reported,
     state_intents,
@@ -44,6 +45,7 @@ from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.tolerance import read_tolerance
 from clwl_spark.lakehouse.validate.new_warnings import find_new_warnings
+from clwl_spark.routing.choice.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
@@ -100,6 +102,7 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
     read_gate_files(settings.gates)
     intents = settings.read_intent()
     load_exit(context.settings.exit)
+    load_message_exit(context.settings.message_exit)
 
     captures = settings.captures
     if not (settings.records or context.lake.exists(MESSAGES.name)):
@@ -221,6 +224,7 @@ def mark_reported(context: Context, result: DailyResult) -> None:
     """Record that the user has the verdict. Until then, the next job reports the same puts."""
     if result.intent_changes:
         mark_intent_reported(context.lake)
+    mark_breaches_reported(context.lake, result.period_verdict.findings)
     if result.changes:
         record_reported(context.lake, result.changes, result.puts.open_causes)
 

@@ -58,6 +58,12 @@ class IntentRows:
         windows = (f"the maintenance of {row[c.QMGR]}{_dates_text(row)}" for row in self.windows)
         return [*assertions, *windows]
 
+    @property
+    def subjects(self) -> dict[str, str]:
+        """The fact of each of the `terms`. A window stands for itself."""
+        facts = [row["fact"] for row in self.assertions]
+        return dict(zip(self.terms, [*facts, *self.terms[len(facts) :]], strict=True))
+
 
 def _dates_text(row: Row) -> str:
     return "".join(f" {limit} {row[limit]}" for limit in ("since", "until") if row[limit])
@@ -132,14 +138,15 @@ def _joined(first: IntentRows, second: IntentRows) -> IntentRows:
 
 def _succeeds(new: IntentRows, old: IntentRows, *, is_new: bool) -> bool:
     """Return whether a file takes the place of an intent that has another name."""
-    is_same_job = old.feed == new.feed or not (old.feed and new.feed)
+    loses_nothing = set(old.terms) <= set(new.terms)
     if not old.files:
         # An upgrade does not know the file's name. A file with only windows is not that file.
         is_only_windows = bool(new.windows) and not new.assertions
-        return (is_same_job and not is_only_windows) or not set(old.terms).isdisjoint(new.terms)
+        return loses_nothing or (old.feed == new.feed and not is_only_windows)
     # The file has been renamed. Nothing is lost, even if that conclusion is wrong.
+    is_same_job = old.feed == new.feed or not (old.feed and new.feed)
     has_moved = all(path in new.files or not _may_exist(path) for path in old.files)
-    return is_new and is_same_job and has_moved and set(old.terms) <= set(new.terms)
+    return is_new and is_same_job and has_moved and loses_nothing
 
 
 def _may_exist(path: str) -> bool:
@@ -168,10 +175,15 @@ def _describe(
             yield sentence
         return
     yield from (f"{new.name}: it replaces {intent.name}." for intent in replaced)
-    before = dict.fromkeys(term for intent in earlier for term in intent.terms)
-    after = dict.fromkeys(new.terms)
-    yield from (f"{new.name}: withdrew {term}." for term in before if term not in after)
-    yield from (f"{new.name}: added {term}." for term in after if term not in before)
+    before = {term: subject for each in earlier for term, subject in each.subjects.items()}
+    added = {term: subject for term, subject in new.subjects.items() if term not in before}
+    for term in (term for term in before if term not in new.subjects):
+        if successor := next((each for each in added if added[each] == before[term]), None):
+            del added[successor]
+            yield f"{new.name}: changed {term} to {successor}."
+        else:
+            yield f"{new.name}: withdrew {term}."
+    yield from (f"{new.name}: added {term}." for term in added)
 
 
 def write_intent(lake: Lake, intent: IntentRows, replaced: Sequence[IntentRows] = ()) -> None:

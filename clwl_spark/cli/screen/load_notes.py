@@ -50,7 +50,7 @@ def _put_time_notes(summary: LoadSummary) -> Iterator[str]:
         skipped = counted(
             summary.outside, "row was skipped because it is", "rows were skipped because they are"
         )
-        yield f"{skipped} outside --since and --until"
+        yield f"{skipped} outside {'--period' if summary.feed else '--since and --until'}"
     if summary.guessed:
         yield (
             f"{counted(summary.guessed, 'message has', 'messages have')} the same timestamp as "

@@ -8,6 +8,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.findings import marks
 from clwl_spark.lakehouse.findings.feed_days import (
     FeedDay,
+    day_of,
     in_whole_days,
     read_feed_days,
     span_of_day,
@@ -15,6 +16,7 @@ from clwl_spark.lakehouse.findings.feed_days import (
 )
 from clwl_spark.lakehouse.findings.gates import read_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.findings.unreported import others_than, unreported_breaches
 from clwl_spark.lakehouse.job.judged_puts import JudgedPuts
 from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.job.summary import Summary
@@ -25,6 +27,7 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import NOTHING_ROUTED, Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.failures import FailureStatus
+from clwl_spark.lakehouse.summary.tolerance import read_tolerance
 from clwl_spark.lakehouse.validate.kept_findings import findings_of, keep_snapshot_findings
 from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, Severity
 from clwl_spark.lakehouse.validate.suites import load_gates
@@ -94,13 +97,12 @@ def _check_other_days(context: Context, gates: GateRequest, changed: TimeRanges)
     suites = gates.project.suites
     table = gates.suite_table
     own_gates = load_gates(GateScope.OUTCOMES, suites, table, is_daily=True, runs_assertions=True)
-    if own_gates.user_gates:
-        return
     # A share must also hold over a whole period, so a longer one would dilute a bad day.
     for day in sorted({puts.put_date for puts in read_feed_days(lake, times)}):
         if not check_assertions_again(context.during(span_of_day(day, context.zone)), gates):
             break
-    marks.mark_checked(lake, unchecked, times)
+    if not own_gates.user_gates:
+        marks.mark_checked(lake, unchecked, times)
 
 
 def with_verdict(
@@ -128,6 +130,7 @@ def with_verdict(
         verdict = replace(verdict, counts=summary.found.counts, new_keys=new)
         findings += summary.found.findings
     findings += _findings_of_gates(context, result, judged)
+    findings += _breaches_of_other_times(context, result, findings)
     return replace(result, puts=account, period_verdict=verdict.with_findings(findings))
 
 
@@ -166,6 +169,20 @@ def _findings_of_gates(
         and any(finding.concerns(day.feed) and finding.span.overlaps(day.span) for day in days)
     ]
     return [*own, *earlier]
+
+
+def _breaches_of_other_times(
+    context: Context, result: DailyResult, known: Sequence[PeriodFinding]
+) -> Iterator[PeriodFinding]:
+    """Yield the breaches of the job's feed that no job has reported. Without input, yield all."""
+    delivery = result.load.summary.feed if result.load else None
+    feed = delivery.period.feed if delivery else "" if result.load else None
+    for finding in others_than(unreported_breaches(context.lake), known):
+        if finding.concerns(feed):
+            day = f" on {day_of(finding.since, context.zone)}" if finding.since else ""
+            text = f"no job has reported this breach{day}: {finding.text}"
+            is_accepted = finding.key in read_tolerance(context.lake).values
+            yield replace(finding, text=text, is_accepted=is_accepted)
 
 
 def _own_findings(result: DailyResult) -> Iterator[tuple[bool, PeriodFinding]]:

@@ -162,7 +162,7 @@ def check_assertions_again(period: Context, request: GateRequest) -> bool:
     if assertions is None:
         return False
     started = time.monotonic()
-    results = assertions.of_outcomes()
+    results = assertions.of_outcomes_again()
     report = ValidationReport.of(Subject(GateScope.OUTCOMES, "outcomes"), results, started, ())
     keep_outcome_findings(period.lake, report, has_all_assertions=True)
     return True

@@ -70,6 +70,7 @@ class FileOptions:
         replace: a feed's delivery is right even if it has fewer puts than the lake.
         kept: the fields of tables of puts to store with their messages.
         equal_puts: the setting of that name.
+        needs_no_others: the rows outside `bounds` need not be counted or checked.
     """
 
     fields: Mapping[str, str] = field(default_factory=dict)
@@ -84,6 +85,7 @@ class FileOptions:
     replace: bool = False
     kept: Sequence[KeptColumn] = ()
     equal_puts: int = 1
+    needs_no_others: bool = False
 
     @property
     def unmapped(self) -> list[str]:

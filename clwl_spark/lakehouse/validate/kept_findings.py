@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.findings.gates import (
     write_gate_findings,
 )
 from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.findings.unreported import note_new_breaches
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -91,6 +92,9 @@ def keep_outcome_findings(
         for gate, finding in found
         for placed in _placed(finding, gate, days)
     ]
+
+    if has_all_assertions:  # Only a job has breaches that it does not show.
+        note_new_breaches(period, (each.finding for each in new))
 
     has_run = _test_of_rerun(report, has_all_assertions=has_all_assertions)
     kept: list[StoredFinding] = []

@@ -124,6 +124,8 @@ class Assertions(Protocol):
 
     def of_outcomes(self) -> list[GateResult]: ...
 
+    def of_outcomes_again(self) -> list[GateResult]: ...
+
 
 @dataclass(frozen=True, slots=True)
 class ValidationSettings:

@@ -112,7 +112,7 @@ class Bounds:
         weights: the current CLWLWGHT of each leg's channel.
         own_channels: those among which the advised queue's messages are divided, in any case.
         own_assertions: those that count any of its messages.
-        has_order: different puts take turns on the same channels, so their order can matter.
+        shared_channels: those on which different puts take turns.
     """
 
     bounds: list[Bound] = field(default_factory=list)
@@ -121,7 +121,12 @@ class Bounds:
     weights: dict[ChannelKey, int] = field(default_factory=dict)
     own_channels: set[ChannelKey] = field(default_factory=set)
     own_assertions: set[Assertion] = field(default_factory=set)
-    has_order: bool = False
+    shared_channels: set[ChannelKey] = field(default_factory=set)
+
+    @property
+    def has_order(self) -> bool:
+        """Whether the order of the puts can matter to the advised queue."""
+        return not self.own_channels.isdisjoint(self.shared_channels)
 
 
 class _Share(NamedTuple):
@@ -362,7 +367,8 @@ class _Tracer:
     def _note_choice(self, choice: Choice, put: Put, place: Place) -> dict[ChannelKey | None, int]:
         """Record a place's choice with its current weights and shares, and return its legs."""
         found = self._found
-        found.has_order |= self._competes and self._loads.takes_turns(put)
+        if self._competes and self._loads.takes_turns(put):
+            found.shared_channels.update(choice.channels)
         for route in place.hop.routes:
             found.weights[route[c.DEST_QMGR], route[c.CHANNEL]] = route[c.CLWLWGHT]
         self._channels.update(choice.channels)

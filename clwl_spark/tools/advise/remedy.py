@@ -27,13 +27,15 @@ from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.views import check_qmgr
 from clwl_spark.tables import columns as c
 from clwl_spark.tools.advise.advice import NotAdvisableError, weight_commands, with_weights
-from clwl_spark.tools.advise.bounds import Bound, trace_bounds
+from clwl_spark.tools.advise.bounds import Bound, Bounds, trace_bounds
 from clwl_spark.tools.advise.headroom import Floats, Headroom
 from clwl_spark.tools.advise.remedy_result import Remedy, obstacle_text
 from clwl_spark.tools.advise.search import Weights, WeightSearch, rates_of
 from clwl_spark.tools.assertions.answering import SnapshotAnswers
 from clwl_spark.tools.assertions.intent import declared_standbys
+from clwl_spark.tools.assertions.intent_checks.breaches import BINDING_REMEDY
 from clwl_spark.tools.assertions.intent_checks.proposed import check_assertions, mixes_for
+from clwl_spark.tools.assertions.intent_checks.real_handles import with_real_handles
 from clwl_spark.tools.assertions.intent_checks.targets import Instances, Targets
 from clwl_spark.tools.assertions.model import (
     Assertion,
@@ -149,17 +151,16 @@ def find_remedy(
         report = check_assertions(
             checked, changed, context=context, puts=puts, standbys=standbys, traffic=traffic
         )
+        if weights == current and traffic and not puts:
+            report = with_real_handles(report, paths, context)
         return _Trial(headroom, weights, changed, _without_errors(report, queue))
 
-    if not headroom.bounds:
-        try_weights(current)  # It reports an assertion that cannot be evaluated.
+    best = _best_trial(headroom, current, traced, try_weights)
+    if not (headroom.bounds or any(_is_about(each, queue) for each in checked if each in stated)):
         raise InputError(
             f"no stated share or limit concerns {queue}. State one, such as load({queue} on *) <= "
             "1000 per hour, in the file of --assertions or of the daily job. Or pass --want"
         )
-    search = _narrowest_search(headroom, current, traced.own_channels)
-    trials = _make_trials(search, try_weights, has_order=traced.has_order)
-    best = max(trials, key=lambda trial: _merit(trial, search))
 
     weights: list[Row] = [
         {c.DEST_QMGR: host, c.CHANNEL: channel, c.CLWLWGHT: old, "advised": new}
@@ -167,9 +168,11 @@ def find_remedy(
         if (host, channel) in traced.own_channels or old != new
     ]
     obstacle = _obstacle(best)
-    assessment = _assessment(best, obstacle, is_current=best.weights == current)
+    assessment = _assessment(
+        best, obstacle, is_current=best.weights == current, has_order=traced.has_order
+    )
     is_error = [not bound.assertion.is_warning for bound in headroom.bounds]
-    is_advised = assessment.verdict != Verdict.HARM and all(best.expected_room[is_error] >= 0)
+    is_advised = best.verdict != Verdict.HARM and all(best.expected_room[is_error] >= 0)
 
     # A host whose messages fail has no load, so it must not pass for one that has room.
     old_flows = paths.flows(own_puts.union(traffic.messages if traffic else ()))
@@ -218,6 +221,20 @@ def _without_errors(report: AssertionReport, queue: str) -> AssertionReport:
         if result.lacks_traffic or _is_about(result.assertion, queue):
             raise InputError(f"cannot evaluate {result.assertion.name}: {result.said}")
     return replace(report, results=tuple(each for each in report.results if each not in broken))
+
+
+def _best_trial(
+    headroom: Headroom, current: Weights, traced: Bounds, try_weights: Callable[[Weights], _Trial]
+) -> _Trial:
+    if not headroom.bounds:
+        return try_weights(current)  # It reports an assertion that cannot be evaluated.
+    search = _narrowest_search(headroom, current, traced.own_channels)
+    trials = _make_trials(search, try_weights, has_order=traced.has_order)
+    # The real handles can prove the current weights, and no others.
+    is_open = all(trial.verdict != Verdict.OK and trial.weights != current for trial in trials)
+    if is_open and headroom.of_values(np.array([[x.now] for x in headroom.bounds])).min() >= 0:
+        trials.append(try_weights(current))
+    return max(trials, key=lambda trial: _merit(trial, search))
 
 
 def _narrowest_search(
@@ -350,7 +367,9 @@ def _obstacle(trial: _Trial) -> Row | None:
     return max(cases, key=lambda case: case["missing"], default=None)
 
 
-def _assessment(best: _Trial, obstacle: Row | None, *, is_current: bool) -> Assessment:
+def _assessment(
+    best: _Trial, obstacle: Row | None, *, is_current: bool, has_order: bool
+) -> Assessment:
     results = best.report.results
     failing = [result for result in results if result.fails]
     if not failing:
@@ -366,6 +385,9 @@ def _assessment(best: _Trial, obstacle: Row | None, *, is_current: bool) -> Asse
     name = worst.assertion.name
     if best.verdict == Verdict.UNKNOWN:
         return Assessment(Verdict.UNKNOWN, f"no weights are proven to keep {name}: {worst.said}.")
+    if gap := _gap_of_search(best, has_order=has_order):
+        text = f"no weights were found that keep {name}, but some may exist, because {gap}."
+        return Assessment(Verdict.UNKNOWN, f"{text} With the closest ones, {worst.said}.")
     is_limit = isinstance(worst.assertion.statement.fact, LoadFact)
     is_error = [
         not (bound.is_share or bound.assertion.is_warning) for bound in best.headroom.bounds
@@ -375,7 +397,30 @@ def _assessment(best: _Trial, obstacle: Row | None, *, is_current: bool) -> Asse
         text = f"no weights keep the limits{shares}. {obstacle_text(obstacle)}"
         return Assessment(Verdict.HARM, text)
     text = f"no weights were found that keep {name}. With the closest ones, {worst.said}."
+    if all(best.expected_room >= 0) and not isinstance(worst.assertion.statement.fact, StandbyFact):
+        text += f" Only the expected figures hold. {BINDING_REMEDY}"
     return Assessment(Verdict.HARM, text)
+
+
+def _gap_of_search(best: _Trial, *, has_order: bool) -> str:
+    """Say why the search can have missed weights that pass; blank if there are none to find."""
+    headroom = best.headroom
+    failed = {result.assertion for result in best.report.having(AssertionVerdict.FAILED)}
+    if any(isinstance(each.statement.fact, StandbyFact) for each in failed):
+        return ""  # A weight never eliminates a route.
+    if failed.isdisjoint(bound.assertion for bound in headroom.bounds):
+        return "the search covers only ranges and upper or lower limits"
+
+    search = WeightSearch(headroom, best.weights, np.sort(np.concatenate(headroom.groups)))
+    if not search.could_hold():
+        return ""
+    if has_order:
+        return "the order of the puts decides, and only a few weights were tried with it"
+    # If the estimate holds, bound messages have refuted it, and no weights divide those.
+    is_error = [not bound.assertion.is_warning for bound in headroom.bounds]
+    if search.is_exhaustive or all(headroom.at(rates_of([best.weights]))[is_error, 0] >= 0):
+        return ""
+    return "very few would do, and there are too many to try them all"
 
 
 def _unbounded_hosts(trial: _Trial, weights: Sequence[Row]) -> list[str]:

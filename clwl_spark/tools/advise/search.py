@@ -93,11 +93,35 @@ class WeightSearch:
         weights = _WEIGHTS[_nearest_level(np.log(rates[:, 0]))]
         return tuple(np.where(is_kept, self.current, weights).tolist())
 
-    def _optimize(self, goal: "_Goal") -> Floats:
+    @property
+    def is_exhaustive(self) -> bool:
+        """Whether `best` tries all weights before it gives up."""
+        size = len(self._free)
+        work = len(_RATES) ** size * self.headroom.cost
+        return size <= _LARGEST_BLOCK and work <= _WORK_TO_REPAIR
+
+    def could_hold(self) -> bool:
+        """Return whether the estimate would keep all but the warnings, if any rate had a weight."""
+        bounds = self.headroom.bounds
+        is_error = np.array([not bound.assertion.is_warning for bound in bounds], np.bool_)
+        rates = self._rates
+        if (can_vary := self.can_vary & is_error).any():
+            is_exact = np.array([bound.is_exact for bound in bounds])
+            zeros = np.zeros(len(bounds))
+            rates = self._ideal(
+                _Goal(self.headroom, can_vary, is_exact, zeros, np.zeros((len(bounds), 0)), rates)
+            )
+        return bool(self.headroom.at(rates)[is_error].min(initial=0) > -_RESOLUTION)
+
+    def _ideal(self, goal: "_Goal") -> Floats:
         ideal = self._relax(goal, goal.best_of(self._starts))
         if goal.room(ideal).min() < 0:
             # A queue that competes can be crowded out of a channel, and then shows no slope.
             ideal = goal.best_of(np.hstack([ideal, self._relax(goal, self._starts[:, 1:2])]))
+        return ideal
+
+    def _optimize(self, goal: "_Goal") -> Floats:
+        ideal = self._ideal(goal)
         could_hold = goal.room(ideal).min() > -_NEARLY
 
         rates = ideal

@@ -1,7 +1,7 @@
 """The results of assertions, as JSON and as JUnit XML for CI systems."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from enum import StrEnum
@@ -12,6 +12,7 @@ from xml.etree import ElementTree as ET
 
 from clwl_spark.cli.base.exit_codes import BAD_INPUT
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.routing.paths.model import Put
 from clwl_spark.routing.paths.verdicts import Assessment, Verdict
 from clwl_spark.rows import json_list
 from clwl_spark.tables.timestamps import format_timestamp
@@ -66,6 +67,7 @@ class AssertionResult:
         failing: the cases in which it does not hold, the worst first.
         violation: how far the worst case misses the target.
         figures: all that were measured for a share or a load of some traffic.
+        puts: those whose messages count in the failing cases of an assertion about traffic.
         lacks_traffic: the error is that there are neither messages nor stated puts.
     """
 
@@ -77,6 +79,7 @@ class AssertionResult:
     error: str = ""
     violation: float = 0.0
     figures: Sequence[CaseFigure] = field(default=(), compare=False, repr=False)
+    puts: Collection[Put] = field(default=(), compare=False, repr=False)
     lacks_traffic: bool = False
 
     @property

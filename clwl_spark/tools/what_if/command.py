@@ -220,9 +220,9 @@ def _assertion_check(
     return partial(check_assertions, assertions, context=context, puts=options.put_volumes())
 
 
-def _exit_code(options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
-    """Return the exit code of `clwl assert` for the files of --assertions, or else 0."""
-    return result.assertions.exit_code if result.assertions and options.assertions else 0
+def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
+    """Return the exit code of `clwl assert`, or 0 without assertions."""
+    return result.assertions.exit_code if result.assertions else 0
 
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
@@ -316,8 +316,8 @@ def main(common: LakeOrFiles, options: WhatIfOptions) -> int:
     add AMQSCLM if that sample switches the queue's CLWLPRTY. The lake is not changed.
 
     The answer starts with a verdict: ok, harm or unknown. The exit code is 0 for all three, unless
-    one of the --assertions fails (1) or cannot be evaluated (2). The assertions that a lake
-    keeps count in the verdict too. Without --put or loaded messages, every put that the change can
+    an assertion fails (1) or cannot be evaluated (2). That includes those which the lake keeps,
+    except with --method history. Without --put or loaded messages, every put that the change can
     affect is tested.
 
     With --method history, the period is replayed with its outages, to show whether a fix would

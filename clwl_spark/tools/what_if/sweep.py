@@ -14,6 +14,7 @@ from itertools import islice
 from operator import attrgetter, itemgetter
 from typing import Any, Final, NamedTuple
 
+from clwl_spark.errors import first_names
 from clwl_spark.logs import OnProgress
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import and_more, other_than
@@ -500,7 +501,12 @@ class SweepResult:
             return Assessment(Verdict.UNKNOWN, self._doubt_about_limits)
         fits = ", and no failure exceeds a limit" if self.grid and self.grid.limits else ""
         old = ", but some messages already do not arrive" if self.old_problems.messages else ""
-        return Assessment(Verdict.OK, f"no single points of failure{fits}{old}.", self.assumption)
+        text = f"no single points of failure{fits}{old}."
+        stated = [each.assertion for each in self.assertions.results] if self.assertions else []
+        warnings = [x.name for x in stated if x.is_warning and x.statement.fact.kind == "load"]
+        if warnings:
+            text += f" This leaves out the limits that are only warnings: {first_names(warnings)}."
+        return Assessment(Verdict.OK, text, self.assumption)
 
     @property
     def _doubt_about_limits(self) -> str:

@@ -23,7 +23,9 @@ ESTATES = {
     "BUSY": "300 more go to OTHER, which only A has",
     "OPEN": "IN binds on open, and the puts have no open_id",
     "KEPT": "IN binds on open, and the application keeps one handle",
+    "PAIR": "IN binds on open, and the application keeps a handle for each host",
     "FULL": "IN is full on C",
+    "WIDE": "D and E have IN too",
 }
 STORED = [
     "load(PLAIN.IN on PLAIN.A) <= 150 per hour",
@@ -36,12 +38,13 @@ STORED = [
 def estate_tables():
     channels, queues = [], []
     for name in ESTATES:
-        for member in (*HOSTS, "GW" if name == "GATE" else "APP"):
+        hosts = (*HOSTS, "D", "E") if name == "WIDE" else HOSTS
+        for member in (*hosts, "GW" if name == "GATE" else "APP"):
             qmgr = f"{name}.{member}"
             channels.append({"qmgr": qmgr, "channel": qmgr, "cluster": name})
-        bind = "OPEN" if name in ("OPEN", "KEPT") else "NOTFIXED"
+        bind = "OPEN" if name in ("OPEN", "KEPT", "PAIR") else "NOTFIXED"
         row = {"queue": f"{name}.IN", "cluster": name, "defbind": bind, "maxdepth": 5000}
-        queues += [row | {"qmgr": f"{name}.{host}"} for host in HOSTS]
+        queues += [row | {"qmgr": f"{name}.{host}"} for host in hosts]
     channels += [
         {"qmgr": f"GATE.{member}", "channel": f"OUT.{member}", "cluster": "OUT"}
         for member in ("APP", "GW")
@@ -61,11 +64,12 @@ def estate_tables():
 
 def estate_puts():
     rows = []
-    for second in (*range(0, 3600, 60), *range(3600, 7200, 6)):
+    for number, second in enumerate((*range(0, 3600, 60), *range(3600, 7200, 6))):
         time = DAY + timedelta(hours=9, seconds=second)
         for name in ESTATES:
             queue = "GATE.ALIAS" if name == "GATE" else f"{name}.IN"
-            rows.append((f"{name}.APP", queue, time, 1 if name == "KEPT" else None))
+            handles = {"KEPT": 1, "PAIR": 1 + number % 3}
+            rows.append((f"{name}.APP", queue, time, handles.get(name)))
         if second % 12 == 0:
             rows.append(("BUSY.APP", "BUSY.OTHER", time, None))
     columns = ["qmgr", "object_name", "put_time", "open_id"]
@@ -180,10 +184,48 @@ def test_bound_messages_pass_only_if_they_fit_wherever_they_go(
     assert lake.advise(f"{estate}.IN", assertions=file).verdict == verdict
 
 
+def test_weights_that_the_real_handles_prove_are_kept(lake, tmp_path):
+    file = write_file(tmp_path, limits("PAIR", 210, 250, 300))
+    assert not lake.assert_(file).failed  # noqa: PT009
+    advice = lake.advise("PAIR.IN", assertions=file)
+    assert (advice.verdict, advice.commands) == ("ok", [])
+
+
 def test_no_weights_divide_one_handle(lake, tmp_path):
     file = write_file(tmp_path, ["load(KEPT.IN on *) <= 500 per hour"])
     advice = lake.advise("KEPT.IN", assertions=file)
+    assert "DEFBIND(NOTFIXED)" in str(advice)
     assert (advice.verdict, advice.commands) == ("harm", [])
+
+
+@pytest.mark.parametrize(
+    ("estate", "facts", "verdict"),
+    [
+        ("PLAIN", ["share(PLAIN.IN to PLAIN.A) != 50% when PLAIN.C down"], "unknown"),
+        (
+            "PLAIN",
+            [
+                "share(PLAIN.IN to PLAIN.A) != 50% when PLAIN.C down",
+                "load(PLAIN.IN on *) <= 300 per hour",
+            ],
+            "unknown",
+        ),
+        (
+            "WIDE",
+            [
+                f"share(WIDE.IN from WIDE.APP to WIDE.{host}) = {percent}%"
+                for host, percent in zip("ABCD", (11.3, 17.9, 23.1, 29.3), strict=True)
+            ],
+            "unknown",
+        ),
+        ("WIDE", ["load(WIDE.IN on *) <= 110 per hour"], "harm"),
+        ("BUSY", limits("BUSY", 350, 250, 250, queue=""), "harm"),
+    ],
+    ids=["unequal", "unequal and a limit", "exact", "capacity", "capacity with order"],
+)
+def test_the_verdict_is_harm_only_if_no_weights_can_exist(lake, tmp_path, estate, facts, verdict):
+    advice = lake.advise(f"{estate}.IN", assertions=write_file(tmp_path, facts))
+    assert (advice.verdict, advice.commands) == (verdict, [])
 
 
 def test_a_full_queue_is_not_taken_for_a_host_with_room(lake, tmp_path):

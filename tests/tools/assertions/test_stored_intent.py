@@ -18,7 +18,14 @@ import clwl_spark as cw
 from clwl_spark.cli import main
 from clwl_spark.errors import ClwlError
 from clwl_spark.lakehouse import daily
-from clwl_spark.lakehouse.intent import IntentRows, state_intents, stored_intents, write_intent
+from clwl_spark.lakehouse.intent import (
+    IntentRows,
+    mark_intent_reported,
+    state_intents,
+    stored_intents,
+    unreported_intent_changes,
+    write_intent,
+)
 from clwl_spark.lakehouse.migrations.format_12.intent import carry_over
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.tools.assertions.intent import rows_of_files
@@ -188,6 +195,108 @@ def test_the_commands_use_the_intent_without_a_file_and_a_trial_leaves_it_alone(
 
 
 @pytest.mark.slow
+def test_what_if_says_which_assertions_it_leaves_out(lake, tmp_path):
+    lake.daily(gates=write(tmp_path / "intent.yml", IN_A_FAILURE))
+    assert lake.what_if_history("ENDMQM LDN1", start="12:00", end="13:00").verdict == "unknown"
+    apart = lake.what_if_history("ENDMQM ARCH", start="12:00", end="13:00").to_json()
+    assert (apart["verdict"], apart["unchecked_assertions"]) == ("ok", [IN_A_FAILURE])
+    assert IN_A_FAILURE in apart["verdict_text"]
+
+    warning = write(tmp_path / "warn.yml", f"{{fact: {IN_A_FAILURE}, severity: warn}}")
+    sweep = lake.sweep("queue-managers", assertions=warning).attrs
+    assert sweep["verdict"] == "ok"
+    assert IN_A_FAILURE in sweep["verdict_text"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("lake")
+def test_what_if_fails_for_a_stored_assertion_as_for_its_file(capsys):
+    change = "ALTER CHANNEL(LDN2) CHLTYPE(CLUSRCVR) CLWLWGHT(10) ON LDN2"
+    command = ["what-if", "--lake", "lake", "--change", change, "--method", "plans", "--json"]
+    for options in ([], ["--assertions", "intent.yml"]):
+        assert main([*command, *options]) == 1
+        assert json.loads(capsys.readouterr().out)["verdict"] == "harm"
+
+
+@pytest.mark.slow
+def test_a_limit_in_a_failure_fails_the_feed_that_only_passes_through_its_host(tmp_path):
+    members = [("APP", "OUT"), ("GW", "OUT"), ("GW", "PAY"), ("LDN1", "PAY"), ("LDN2", "PAY")]
+    channels = pd.DataFrame(members, columns=["qmgr", "cluster"])
+    rows = [
+        ("APP", "PAY.OUT", "QREMOTE", "", "PAY.IN", "CORE"),
+        ("APP", "AUDIT", "QLOCAL", "", "", ""),
+        ("GW", "CORE", "QREMOTE", "OUT", "", ""),
+        ("GW", "AUDIT", "QLOCAL", "", "", ""),
+        ("LDN1", "PAY.IN", "QLOCAL", "PAY", "", ""),
+        ("LDN2", "PAY.IN", "QLOCAL", "PAY", "", ""),
+    ]
+    queues = pd.DataFrame(rows, columns=["qmgr", "queue", "qtype", "cluster", "rname", "rqmname"])
+    tables = {
+        "queue_managers": channels[["qmgr"]].drop_duplicates(),
+        "cluster_channels": channels.assign(channel=channels.cluster + "." + channels.qmgr),
+        "queues": queues.assign(defbind="NOTFIXED"),
+    }
+    topology = {name: table.assign(at=f"{DAY}T00:00Z") for name, table in tables.items()}
+    file = write(tmp_path / "intent.yml", "load(GW) <= 50 per hour when LDN1 down")
+    # The puts name a queue that GW does not have, and find their way by its queue manager.
+    passing = puts(DAY).assign(object_qmgr="CORE")
+    job = {"period": DAY, "time_zone": "UTC"}
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        through = lake.daily(topology, passing, as_of="at", feed="pay", gates=file, **job)
+        assert through.verdict == "harm"
+        remote = puts(DAY, "PAY.OUT", 2)
+        assert lake.daily(records=remote, feed="refunds", **job).verdict == "harm"
+        local = lake.daily(records=puts(DAY, "AUDIT", 2), feed="audit", **job)
+        assert not local.failed
+        assert [finding.feed for finding in harm_of(local)] == ["pay", "refunds"]
+
+
+@pytest.mark.slow
+def test_the_first_job_with_puts_fails_on_a_misspelled_assertion(first_night, tmp_path):
+    file = write(tmp_path / "intent.yml", "load(PAY.INN on LDN1) <= 900 per hour")
+    with cw.lake(tmp_path / "lake", create=True) as lake:
+        early = lake.daily(first_night[0] / "topology", as_of="at", time_zone="UTC", gates=file)
+        assert early.verdict != "ok"
+        first = lake.daily(records=puts(NEXT, "STMT.IN", 2), feed="statements", period=NEXT)
+    assert first.failed
+    assert "PAY.INN" in first.to_json()["headline"]
+
+
+def suspend_on_the_next_day():
+    path = "topology/cluster_channels.csv"
+    channels = pd.read_csv(path)
+    later = channels[channels["at"] > f"{DAY}T01"].replace(DAY, NEXT, regex=True)
+    pd.concat([channels, later]).to_csv(path, index=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("feed", ["pay", "statements"])
+def test_a_breach_that_a_correction_causes_on_another_day_fails_one_job_of_its_feed(lake, feed):
+    def job(feed, day, **options):
+        records = puts(day) if feed == "pay" else puts(day, "STMT.IN", 2)
+        return lake.daily(records=records, feed=feed, period=day, **options)
+
+    assert not job("pay", NEXT).failed
+    suspend_on_the_next_day()
+    reporting = job(feed, "2026-11-04", topology="topology", as_of="at")
+    if feed != "pay":
+        assert not reporting.failed
+        reporting = job("pay", "2026-11-04")
+    assert reporting.failed
+    assert NEXT in reporting.to_json()["headline"]
+    assert not job("pay", "2026-11-05").failed
+    assert verdicts_of(lake, NEXT) == {"pay": "harm"}
+
+
+@pytest.mark.slow
+def test_a_correction_keeps_what_a_later_day_has_accepted(lake):
+    key = "load:qmgr-LDN1-at-most-40-per-hour"
+    assert not lake.daily(records=puts(DAY), feed="pay", period=DAY, accept=key).failed
+    lake.daily(records=puts("2026-11-01", per_hour=3), feed="pay", period="2026-11-01")
+    assert verdicts_of(lake, DAY) == {"pay": "ok"}
+
+
+@pytest.mark.slow
 def test_a_job_that_dies_has_stored_its_intent_and_its_retry_says_so(lake, tmp_path, monkeypatch):
     def die(*_arguments):
         raise KeyboardInterrupt
@@ -201,6 +310,7 @@ def test_a_job_that_dies_has_stored_its_intent_and_its_retry_says_so(lake, tmp_p
     assert "more.yml" in json.dumps(retry.to_json()["intent_changes"])
 
 
+@pytest.mark.slow
 def test_an_upgrade_carries_over_the_assertions_of_the_last_job_once(lake):
     context = lake._context
     context.lake.delete("assertions", "intent", "intent.yml")
@@ -250,6 +360,13 @@ def test_a_wrong_file_stops_the_job_before_its_first_step(first_night, tmp_path,
             lake.daily(first_night[0] / "topology", **options)
         assert not lake.sql("SELECT * FROM snapshots").count()
     assert "gates.yml" in alert.read_text()
+
+
+def test_a_wrong_message_exit_stops_the_job_before_its_first_step(first_night, tmp_path):
+    with cw.lake(tmp_path / "lake", create=True, settings={"message_exit": "nowhere:f"}) as lake:
+        with pytest.raises(ClwlError, match="nowhere"):
+            lake.daily(first_night[0] / "topology", as_of="at")
+        assert not lake.sql("SELECT * FROM snapshots").count()
 
 
 A, B, C = (f"load(queue manager {name}) <= 1 per hour" for name in "ABC")
@@ -305,6 +422,15 @@ def test_a_file_replaces_the_intent_of_its_name(empty, tmp_path, case):
     assert kept(empty) == expected
 
 
+def test_an_end_date_is_one_change(empty, tmp_path):
+    state_intents(empty, rows_of_files([write(tmp_path / "a.yml", A)]), "pay")
+    mark_intent_reported(empty)
+    ending = write(tmp_path / "a.yml", f"{{fact: {A}, until: {NEXT}}}")
+    state_intents(empty, rows_of_files([ending]), "pay")
+    (change,) = unreported_intent_changes(empty)
+    assert NEXT in change
+
+
 def test_two_files_of_one_job_share_their_name_and_a_renamed_one_is_not_doubled(empty, tmp_path):
     files = [write(tmp_path / "x" / "a.yml", A), write(tmp_path / "y" / "a.yml", B)]
     state_intents(empty, rows_of_files([*files, write(tmp_path / "b.yml", C)]), "pay")
@@ -312,11 +438,14 @@ def test_two_files_of_one_job_share_their_name_and_a_renamed_one_is_not_doubled(
     assert kept(empty) == {"a.yml": [A, B], "c.yml": [C]}
 
 
-def test_what_an_upgrade_has_carried_over_stays_until_its_own_feed_states_a_file(empty, tmp_path):
-    (file,) = rows_of_files([write(tmp_path / "lost.yml", A)])
+@pytest.mark.parametrize(("feed", "other"), [("pay", "other"), ("", "other"), ("pay", "")])
+def test_what_an_upgrade_has_carried_over_stays_until_its_own_feed_states_a_file(
+    empty, tmp_path, feed, other
+):
+    (file,) = rows_of_files([write(tmp_path / "lost.yml", A, B)])
     rows = [row | {"file": ""} for row in file.assertions]
-    write_intent(empty, IntentRows("carried-over", rows, feed="pay"))
-    state_intents(empty, rows_of_files([write(tmp_path / "b.yml", B)]), "other")
-    assert kept(empty) == {"b.yml": [B], "carried-over": [A]}
-    state_intents(empty, rows_of_files([write(tmp_path / "c.yml", C)]), "pay")
+    write_intent(empty, IntentRows("carried-over", rows, feed=feed))
+    state_intents(empty, rows_of_files([write(tmp_path / "b.yml", B)]), other)
+    assert kept(empty) == {"b.yml": [B], "carried-over": [A, B]}
+    state_intents(empty, rows_of_files([write(tmp_path / "c.yml", C)]), feed)
     assert kept(empty) == {"b.yml": [B], "c.yml": [C]}

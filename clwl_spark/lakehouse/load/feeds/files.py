@@ -32,7 +32,7 @@ from clwl_spark.lakehouse.load.inputs.record_sources import (
 )
 from clwl_spark.lakehouse.load.kept.columns import with_stored_types
 from clwl_spark.lakehouse.load.load import check_kept_columns, check_strictly, load
-from clwl_spark.lakehouse.load.loaded.contents import LoadedContents
+from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, TimeBounds
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.model import FileOptions, LoadFile
 from clwl_spark.lakehouse.load.read.put_tables import warn_of_duplicate_put_seq
@@ -85,6 +85,13 @@ def load_feed_files(
     record_files = list(compress(sources.files, are_records))
     table_files = [file for file in sources.files if file not in record_files]
     table_sources = replace(sources, files=table_files)
+    # The catalog tables and the kept columns belong to the feed, and not to MQ's records.
+    record_options = replace(options, tables=(), kept=())
+    # A catalog table keeps growing, while another day in a file shows that it is the wrong export.
+    if options.tables and not (table_files or bounds):
+        options = replace(
+            options, bounds=TimeBounds(period.start, period.end), needs_no_others=True
+        )
     with tempfile.TemporaryDirectory(prefix="clwl-load-") as folder:
         # The reader is told of no earlier load, so that it reads every file whole. Two equal files
         # both count, too.
@@ -115,8 +122,6 @@ def load_feed_files(
     if not record_files:
         return summary
 
-    # The catalog tables and the kept columns belong to the feed, which has been loaded.
-    record_options = replace(options, tables=(), kept=())
     record_summary = load(lake, list(map(_location, record_files)), record_options, on_progress)
     return _joined(summary, record_summary)
 

@@ -24,7 +24,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import EngineError, InputError, UsageError
 from clwl_spark.lakehouse.load.kept.by_arrow import KeptFields
 from clwl_spark.lakehouse.load.kept.by_spark import long_number_types
-from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, NewPart
+from clwl_spark.lakehouse.load.loaded.contents import LoadedContents, NewPart, TimeBounds
 from clwl_spark.lakehouse.load.model import CountedFrame, FileOptions, LoadFile, LoadWarning
 from clwl_spark.lakehouse.load.read.closed_handles import (
     CLOSE,
@@ -126,6 +126,14 @@ def add_frame_puts(
     file.kept_types = kept.types | long_number_types(rows, kept.fields)
     rows = rows.select(*map(quoted_column, used_fields))
     sample = sample.select(used_fields)
+
+    # A table can have years, and the converter would read them all. It rejects a missing time.
+    time_field = fields.get(c.PUT_TIME, "")
+    if options.needs_no_others and dict(rows.dtypes).get(time_field) == "timestamp":
+        time = quoted_column(time_field)
+        is_within = (time >= F.lit(options.bounds.since)) & (time < F.lit(options.bounds.until))
+        rows = rows.where(is_within | time.isNull())
+        options = replace(options, bounds=TimeBounds())
 
     # The rows may need no conversion at all.
     if not (kept.fields and has_versions):

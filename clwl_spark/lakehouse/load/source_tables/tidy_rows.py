@@ -115,6 +115,8 @@ def _count_unchanged(extremes: DataFrame, check: "_Check") -> int | None:
     with tuned_for(spark, ONE_JOB_ROWS), caching as rows:
         # Checking a few rows here is much cheaper than starting Python on the executors.
         first_rows = to_arrow(rows.limit(_DRIVER_ROWS))
+        if not first_rows.num_rows:  # The table has none in a feed's period.
+            return 0
         if first_rows.num_rows < _DRIVER_ROWS:
             results = pa.Table.from_batches(check(first_rows.to_batches()))
         else:

@@ -45,6 +45,10 @@ from clwl_spark.tools.assertions.results import AssertionResult, AssertionVerdic
 
 UNPROVEN: Final = ":unproven"
 """The end of the key of a breach that is not certain. Accepting it accepts no certain one."""
+BINDING_REMEDY: Final = (
+    "No weights divide the messages of a handle, so use DEFBIND(NOTFIXED) if the application "
+    "allows it."
+)
 _HOUR: Final = timedelta(hours=1)
 _LOOK_BACK: Final = timedelta(days=7)
 """How long before the period a change is looked for, if none in the period explains a failure."""
@@ -267,8 +271,8 @@ class Causes:
             else:
                 finding = self._finding(assertion, run, cause)
                 breach = Breach(finding, run[0].verdict, [self._row(run, change)])
-            groups = (group for bad in run for group in bad.groups)
-            yield replace(breach, puts=PutSelection.of_groups(span, groups, queues))
+            puts = {group.put for bad in run for group in bad.groups}
+            yield replace(breach, puts=PutSelection.of_puts(span, puts, queues))
 
     def _row(self, run: Sequence[BadHour], change: ChoiceChange | None) -> Row:
         zone = self._context.zone
@@ -310,8 +314,12 @@ class Causes:
         # An open choice is what a reader must settle, even if a change has led to it.
         clause = cause.clause if cause and worst.verdict == Verdict.HARM else worst.reason
         text += f", because {clause}" if clause else ""
+        finding = _finding(assertion, worst.verdict, key, text, span)
+        # The weights alone would have kept the assertion.
+        if not worst.is_explained_by and any(group.path.is_bound for group in worst.groups):
+            finding = replace(finding, fix=f"{BINDING_REMEDY} {finding.fix}")
         return replace(
-            _finding(assertion, worst.verdict, key, text, span),
+            finding,
             host=worst.host or "",
             queue=worst.queue or "",
             actual=_in_unit(statement, worst.actual),

@@ -76,6 +76,7 @@ class AssertionGates:
             and the others with each new snapshot. Otherwise, each validation runs all of them.
         feed: that of the job.
         accepted: the values of --accept.
+        keeps_accepted: a breach that an earlier job has accepted stays so.
     """
 
     context: Context
@@ -84,6 +85,7 @@ class AssertionGates:
     is_divided: bool = False
     feed: str = ""
     accepted: Collection[str] = ()
+    keeps_accepted: bool = False
 
     def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]:
         """Check the assertions against a snapshot, with the lake's traffic or the stated puts."""
@@ -139,6 +141,10 @@ class AssertionGates:
             for assertion, found in breaches.items()
         }
         return self._as_gates(owned, started)
+
+    def of_outcomes_again(self) -> list[GateResult]:
+        """Check a period that is not the job's own, and keep what its jobs have accepted."""
+        return replace(self, keeps_accepted=True).of_outcomes()
 
     def _due_for(self, snapshot_id: str) -> list[Assertion]:
         """Return the assertions that a snapshot's validation checks."""
@@ -225,7 +231,7 @@ class AssertionGates:
         elif is_limit:
             names = map(queues.balanced_behind, everyone.busiest_names(breach.puts))
             if queue := next(filter(None, names), None):
-                fix = f"{advice_for(queue)} Or {_lower(breach.finding.fix)}"
+                fix = f"{breach.finding.fix} {advice_for(queue)}"
                 breach = replace(breach, finding=replace(breach.finding, fix=fix))
             if not feeds:  # Some messages are over the limit, whichever name they have used.
                 return _Owned(breach)
@@ -260,7 +266,8 @@ class AssertionGates:
     def _copy_for(self, feed: str | None, owned: _Owned) -> PeriodFinding:
         """Return a feed's copy of a finding. What another feed has accepted is up to its jobs."""
         finding = replace(owned.breach.finding, feed=feed)
-        if feed is None or (owned.is_own and self.feed in ("", feed)):
+        is_own = feed is None or (owned.is_own and self.feed in ("", feed))
+        if is_own and (finding.is_accepted or not self.keeps_accepted):
             return finding
         is_accepted = any(
             (earlier.key, earlier.feed) == (finding.key, feed)
@@ -342,7 +349,3 @@ class AssertionGates:
 
 def _needs_traffic(assertion: Assertion) -> bool:
     return is_hourly(assertion.statement) or is_about_traffic(assertion.statement.fact)
-
-
-def _lower(sentence: str) -> str:
-    return sentence[:1].lower() + sentence[1:]

@@ -11,6 +11,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.arrow_rows import as_tuples
+from clwl_spark.routing.paths.model import Put
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
@@ -19,7 +20,6 @@ from clwl_spark.tables.loading import LOAD_ID
 from clwl_spark.tables.timestamps import HOUR, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.assertions.intent_checks.queue_names import QueueNames
-from clwl_spark.tools.assertions.intent_checks.routed import Group
 from clwl_spark.tools.assertions.model import (
     Fact,
     LoadFact,
@@ -42,12 +42,10 @@ class PutSelection(NamedTuple):
     senders_by_name: dict[str, set[str]]
 
     @classmethod
-    def of_groups(
-        cls, span: TimeSpan, groups: Iterable[Group], queues: QueueNames
-    ) -> "PutSelection":
-        """Select the puts of some stored messages."""
+    def of_puts(cls, span: TimeSpan, puts: Iterable[Put], queues: QueueNames) -> "PutSelection":
+        """Select the messages that some puts of the stored counts stand for."""
         senders: dict[str, set[str]] = {}
-        for put in {group.put for group in groups}:
+        for put in puts:
             # The counts merge names that are routed alike, such as reply queues.
             is_named = put.object_name in queues.defined
             for name in [put.object_name] if is_named else [_OTHER, _INDIRECT]:
@@ -58,7 +56,7 @@ class PutSelection(NamedTuple):
     def of_fact(
         cls, span: TimeSpan, fact: Fact, queues: QueueNames, names: SnapshotNames
     ) -> "PutSelection":
-        """Select the puts that can count for an assertion, in any failure."""
+        """Select, only by their names, the puts for a check that has measured none."""
         queue = fact.request.object_name if isinstance(fact, ShareFact) else None
         sender = fact.request.sender if isinstance(fact, ShareFact) else ""
         if isinstance(fact, LoadFact | StandbyFact):

@@ -167,7 +167,11 @@ class PeriodCheck:
             may_be_idle=True,
         )
         for result in report.results:
-            if breach := breach_of_result(result, span):
+            breach = breach_of_result(result, span)
+            if breach and result.puts:
+                puts = PutSelection.of_puts(span, result.puts, self.queues)
+                yield result.assertion, replace(breach, puts=puts)
+            elif breach:
                 yield result.assertion, self._with_possible_puts(result.assertion, breach, span)
 
     def _with_possible_puts(self, assertion: Assertion, breach: Breach, span: TimeSpan) -> Breach:

@@ -126,6 +126,7 @@ class _Measured(NamedTuple):
         figure: the readings; None if there is only one.
         is_unproven: a standby may or may not get messages.
         name: of a share's target, or of a limit's host or channel.
+        puts: those whose messages count for it. A load that is within its limit has none.
     """
 
     case: CaseClauses
@@ -133,6 +134,7 @@ class _Measured(NamedTuple):
     figure: Figure | None = None
     is_unproven: bool = False
     name: str = ""
+    puts: Collection[Put] = ()
 
 
 class _NoTrafficError(NotEvaluatedError):
@@ -255,8 +257,12 @@ class _TrafficCheck:
             requirement = required_value(statement)
             outcomes: dict[CaseClauses, list[CaseOutcome]] = defaultdict(list)
             figures = []
+            puts: set[Put] = set()
             for found in measured:
-                outcomes[found.case].append(_outcome(found, requirement))
+                outcome = _outcome(found, requirement)
+                outcomes[found.case].append(outcome)
+                if not outcome.holds:
+                    puts.update(found.puts)
                 values = [each.value for each in found.values if each.value is not None]
                 if found.name:
                     extent = (min(values), max(values))
@@ -272,7 +278,7 @@ class _TrafficCheck:
             why = "no queue manager that is up can put to it"
             return AssertionResult(assertion, AssertionVerdict.ERROR, error=why)
         worst_of_each = [min(of_case, key=worst_first) for of_case in outcomes.values()]
-        return replace(result_of_cases(assertion, worst_of_each), figures=figures)
+        return replace(result_of_cases(assertion, worst_of_each), figures=figures, puts=puts)
 
     def _loads_during(
         self, traffic: HourlyPuts, cases: Sequence[CaseClauses], factor: float = 1.0
@@ -314,9 +320,10 @@ class _TrafficCheck:
                         continue
                     if isinstance(fact, ShareFact):
                         shifts = _shifts(during[outage], sent, target, of_case, self._handles)
-                        yield _possible_shares(case, during[outage], sent, target, [*shifts])
+                        found = _possible_shares(case, during[outage], sent, target, [*shifts])
                     else:
-                        yield self._idleness(case, during[outage], sent, target)
+                        found = self._idleness(case, during[outage], sent, target)
+                    yield found._replace(puts=sent.keys())
 
     def _idleness(self, case: CaseClauses, paths: Paths, mix: _Mix, standby: Target) -> _Measured:
         """Measure 1 if a standby gets nothing that another host could take, or else less."""
@@ -376,8 +383,9 @@ class _TrafficCheck:
             unproven_hours = set()
             for name, keys in loaded_groups(fact, loads).items():
                 values, figure = self._possible_loads(fact, name, loads, keys)
-                yield _Measured(case, values, figure, name=name)
                 verdict = figure.verdict(required)
+                puts = () if verdict == Verdict.OK else loads.puts_behind(keys)
+                yield _Measured(case, values, figure, name=name, puts=puts)
                 is_broken |= verdict == Verdict.HARM
                 if verdict == Verdict.UNKNOWN:
                     unproven_hours.add(loads.peak(keys).hour)

@@ -238,6 +238,14 @@ class Loads:
         estimates = frozenset(reason for reason, bit in _BITS.items() if bits & bit)
         return Peak(float(total[busiest]), self.hours[busiest], estimates)
 
+    def puts_behind(self, keys: Iterable[Loaded]) -> list[Put]:
+        """Return the applications' puts that add messages to some queues or channels."""
+        flows = self._flows
+        reach = flows.circuit.reach(np.array([*chain(*self._numbers(keys))], np.int64))
+        added = reach * flows.circuit.messages
+        numbers = flows.nodes.numbers
+        return [put for put in flows.puts if added[numbers[_OwnPuts(put)]].round(_DIGITS).any()]
+
     def risk(self, keys: Iterable[Loaded], limit: int, *, rounds: bool = False) -> Risk | None:
         """Return the worst case of `peak`, if bindings or the order can take it over a limit.
 

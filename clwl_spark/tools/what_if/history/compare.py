@@ -34,7 +34,7 @@ from clwl_spark.tools.what_if.history.change import TimedChange
 from clwl_spark.tools.what_if.history.depths import measure_queues, with_shifted_depths
 from clwl_spark.tools.what_if.history.doubts import hidden_effects, replay_doubts, unknown_limits
 from clwl_spark.tools.what_if.history.extent import change_times, find_extent
-from clwl_spark.tools.what_if.history.limits import exceeded_limits
+from clwl_spark.tools.what_if.history.limits import exceeded_limits, unchecked_assertions
 from clwl_spark.tools.what_if.history.result import Outcome, ReplayedHistory
 from clwl_spark.tools.what_if.history.series import Stage, read_stages, stage_in_force
 from clwl_spark.tools.what_if.history.side import Reality, Side
@@ -113,7 +113,8 @@ def _compare(
     if result.judged.assessment.verdict == Verdict.OK:
         doubts += hidden_effects(context, change, real, after)
         doubts += exceeded_limits(context, change.times, real, changed)
-    return replace(result, doubts=by_urgency(doubts))
+    unchecked = unchecked_assertions(context, change.times)
+    return replace(result, doubts=by_urgency(doubts), unchecked=unchecked)
 
 
 def _replay_changed(reality: Reality, stages: Sequence[Stage], before: Side) -> Side:

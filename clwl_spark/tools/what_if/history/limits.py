@@ -26,12 +26,7 @@ def exceeded_limits(
     all the hours that it touches, so they rule out an all-clear but do not prove harm.
     """
     intent = read_intent(context.source)
-    limits = [
-        each
-        for each in intent.assertions
-        if each.statement.fact.kind == "load"
-        and not (each.statement.is_hypothetical or each.is_warning)
-    ]
+    limits = [_without_failures(each) for each in intent.assertions if _is_limit(each)]
     ends = [*(stage.start for stage in changed[1:]), END]
     for stage, end in zip(changed, ends, strict=True):
         during = times & TimeRanges.of([(stage.start, end)])
@@ -51,6 +46,25 @@ def exceeded_limits(
                     "Check it with `clwl what-if`, without --start, --end and --method",
                     subject=new.assertion.name,
                 )
+
+
+def unchecked_assertions(context: Context, times: TimeRanges) -> list[str]:
+    """Return the lake's assertions of some times that `exceeded_limits` does not wholly check."""
+    intent = read_intent(context.source)
+    replayed = times & TimeRanges.during(context.lake.span)
+    due = [each for each in intent.assertions if replayed & intent.times_of(each)]
+    return [each.name for each in due if each.statement.conditions or not _is_limit(each)]
+
+
+def _is_limit(assertion: "Assertion") -> bool:
+    statement = assertion.statement
+    return statement.fact.kind == "load" and not (assertion.is_warning or statement.is_negated)
+
+
+def _without_failures(limit: "Assertion") -> "Assertion":
+    """Drop a limit's `when`. The change can be that very failure, and another is not rehearsed."""
+    statement = limit.statement.model_copy(update={"conditions": ()})
+    return limit.model_copy(update={"statement": statement})
 
 
 def _check(

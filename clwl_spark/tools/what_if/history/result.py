@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
+from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.counts.dispositions import (
     DispositionCounts,
     format_amount,
@@ -87,6 +88,7 @@ class ReplayedHistory:
         changes: the scripts and commands, without passwords.
         applies: when the change is in force.
         is_rehearsal: the user has stated when it starts or ends.
+        unchecked: the names of the lake's assertions that a replay does not check.
     """
 
     changes: Sequence[str]
@@ -96,6 +98,7 @@ class ReplayedHistory:
     doubts: Sequence[Doubt] = ()
     seconds: float = 0.0
     is_rehearsal: bool = False
+    unchecked: Sequence[str] = ()
 
     @property
     def sides(self) -> dict[str, Outcome]:
@@ -138,6 +141,11 @@ class ReplayedHistory:
             summary += " Fewer copies of the messages are delivered."
         elif verdict == Verdict.UNKNOWN:
             summary += f" The replay {counted.summary}"
+        elif verdict == Verdict.OK and self.unchecked:
+            summary += (
+                f" A replay does not check {first_names(self.unchecked)}. For that, run "
+                "`clwl what-if` without --start, --end and --method."
+            )
         return assess(replace(counted, verdict=verdict, summary=summary), self.doubts)
 
     def to_json(self) -> Row:
@@ -150,5 +158,6 @@ class ReplayedHistory:
             "applies": self.applies.to_json(),
             **{key: {BEFORE: before[key], AFTER: after[key]} for key in before},
             "doubts": json_list(self.doubts),
+            "unchecked_assertions": list(self.unchecked),
             "seconds": self.seconds,
         }

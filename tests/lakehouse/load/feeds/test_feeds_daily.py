@@ -118,7 +118,8 @@ def test_a_catalog_table_a_dataframe_and_files_replace_a_day_on_spark(
         F.when(F.col("id") == 7, "FAAR").otherwise("FAR").alias("object_name"),
         F.timestamp_seconds(F.floor(F.col("id") / 2) + int(START.timestamp())).alias("put_time"),
     )
-    puts.write.format("delta").saveAsTable("feeds.orders")
+    next_day = puts.withColumn("put_time", F.expr("put_time + INTERVAL 24 HOURS"))
+    puts.union(next_day).write.format("delta").saveAsTable("feeds.orders")
     late = spark.createDataFrame(frame(("late", "Q", 0)))
     corrected = puts.where("order_id != '3'").replace("FAAR", "FAR").unionByName(late)
     corrected.write.parquet(str(tmp_path / "files"))

@@ -15,7 +15,7 @@ import yaml
 import clwl_spark as cw
 from clwl_spark.errors import UsageError
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 DAY = "2026-11-02"
 ZONE = "Europe/Berlin"
@@ -156,7 +156,6 @@ def times_of(finding):
     return f"{since:%H:%M}-{until:%H:%M}"
 
 
-@pytest.mark.core
 @pytest.mark.parametrize("name", CASES)
 def test_each_time_is_judged_by_its_own_assertions_and_windows(night, name):
     expected = CASES[name][-1]

@@ -1,0 +1,82 @@
+"""Keep each new breach of an assertion until some job's verdict has had it.
+
+A job can find one outside its own puts: on a later day that its correction has changed, or among
+another feed's puts, whose job is over. The next job of that feed then fails, once.
+"""
+
+import json
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from clwl_spark.lakehouse.findings.gates import read_gate_findings
+from clwl_spark.lakehouse.findings.model import PeriodFinding
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.tables.findings import FindingKind
+
+_PROPERTY: Final = "unreported_breaches"
+
+
+class _Breach(NamedTuple):
+    """A breach of whichever feeds. Its times are in microseconds."""
+
+    key: str
+    start: int
+    end: int
+
+    @classmethod
+    def of(cls, finding: PeriodFinding) -> "_Breach":
+        times = TimeRanges.during(finding.span)
+        return cls(finding.key, times.start, times.end)
+
+    def is_among(self, breaches: Iterable["_Breach"]) -> bool:
+        return any(
+            other.key == self.key and other.start < self.end and self.start < other.end
+            for other in breaches
+        )
+
+
+def note_new_breaches(lake: Lake, findings: Iterable[PeriodFinding]) -> None:
+    """Note the breaches that the lake lacks. Call it before they are stored, in case of a kill."""
+    breaches = {_Breach.of(each) for each in findings if _fails(each)}
+    if not breaches:
+        return
+    stored = [_Breach.of(each.finding) for each in read_gate_findings(lake)]
+    if new := {breach for breach in breaches if not breach.is_among(stored)}:
+        _write(lake, new.union(_read(lake)))
+
+
+def unreported_breaches(lake: Lake) -> list[PeriodFinding]:
+    """Return the stored breaches that no verdict has had."""
+    unreported = _read(lake)
+    stored = [each.finding for each in read_gate_findings(lake)] if unreported else []
+    return [each for each in stored if _fails(each) and _Breach.of(each).is_among(unreported)]
+
+
+def others_than(
+    findings: Iterable[PeriodFinding], known: Sequence[PeriodFinding]
+) -> list[PeriodFinding]:
+    """Return the findings that are not about the same breach as a `known` one."""
+    breaches = [*map(_Breach.of, known)]
+    return [each for each in findings if not _Breach.of(each).is_among(breaches)]
+
+
+def mark_breaches_reported(lake: Lake, reported: Sequence[PeriodFinding]) -> None:
+    """Forget the breaches in a verdict, and those that are gone."""
+    if _read(lake):
+        _write(lake, set(map(_Breach.of, others_than(unreported_breaches(lake), reported))))
+
+
+def _fails(finding: PeriodFinding) -> bool:
+    return finding.kind == FindingKind.ASSERTION and finding.verdict != Verdict.OK
+
+
+def _read(lake: Lake) -> list[_Breach]:
+    return [
+        _Breach(*each) for each in json.loads(lake.read_property(_PROPERTY, is_fresh=True) or "[]")
+    ]
+
+
+def _write(lake: Lake, breaches: set[_Breach]) -> None:
+    lake.write_property(_PROPERTY, json.dumps(sorted(breaches)))
