@@ -151,11 +151,10 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     # Each event that changes a capture starts a patch, whose `root` is that capture.
     root = captures[-1].snapshot_id
     patches = catalog.refs_for(name for name, patch in lake.patches().items() if patch.root == root)
-    polls = (
-        _status_captured_at(lake, captures),
-        _last_scrape(lake, period.last_put),
-        *_repeated_polls(lake, root, last_put),
-    )
+    captured_at = _status_captured_at(lake, captures)
+    # A table of status that was not supplied is recorded as a capture too, but is no poll.
+    repeated = _repeated_polls(lake, root, last_put) if captured_at else ()
+    polls = (captured_at, _last_scrape(lake, period.last_put), *repeated)
     basis = Basis(
         last_put,
         captured_at=max(filter(None, polls), default=None),
