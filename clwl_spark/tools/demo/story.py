@@ -66,7 +66,7 @@ def run(context: Context, folder: Path) -> Story:
 
 
 def _run_job(context: Context) -> RunSummary:
-    """Catch up on the three days at once, which takes half the time of a job for each."""
+    """Catch up on the three days at once, which is faster than a job for each."""
     *earlier, last = tutorial.DAYS
     # A job names only its newest snapshot. It still runs the gates on all new ones.
     for day in earlier:
