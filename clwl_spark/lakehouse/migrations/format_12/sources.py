@@ -19,7 +19,7 @@ from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.summary.volumes import HISTORY_DAYS, WEEK
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.rows import Row
-from clwl_spark.tables import STATUS_EVENTS
+from clwl_spark.tables import LAKE_PROPERTIES, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import LOAD_ID, ORIGIN, SENDERS, SINCE, UNLOADED_AT, UNTIL
 from clwl_spark.tables.timestamps import to_epoch_micros
@@ -33,14 +33,14 @@ _COMPARED: Final = timedelta(days=HISTORY_DAYS + 2 * WEEK)
 def unstate_default_pauses(upgrade: Upgrade) -> None:
     """Format 11 stored the default of `max_dump_age` as if the user had stated it."""
     lake = upgrade.lake
-    for feed in ("", *feed_loads(lake)):
-        text = lake.read_property(SCHEDULE_PROPERTY + feed, is_fresh=True)
-        schedule = json.loads(text or "{}")
+    # A feed whose only job failed to load has a schedule too.
+    for row in lake.in_memory(LAKE_PROPERTIES.name).to_pylist():
+        schedule = json.loads(row["value"]) if row["name"].startswith(SCHEDULE_PROPERTY) else {}
         if schedule and "max_status_age" not in schedule:
             if schedule["max_dump_age"] == _DEFAULT_DUMP_AGE:
                 schedule["max_dump_age"] = None
             schedule |= {"max_status_age": None, "max_empty_days": 0, "feed_delay": "PT3H"}
-            lake.write_property(SCHEDULE_PROPERTY + feed, json.dumps(schedule))
+            lake.write_property(row["name"], json.dumps(schedule))
 
 
 def remove_scrapes_without_channel(upgrade: Upgrade) -> None:
