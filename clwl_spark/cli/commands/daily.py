@@ -149,7 +149,8 @@ class DailyOptions(Options):
         "When the topology tables without a time column took effect (ISO 8601 with Z or an "
         "offset). Any change counts as made at exactly that time. If you know only when the "
         "tables were captured, put that in a column and name it with --as-of. By default, a table "
-        "that has changed applies from now.",
+        "that has changed applies from now. A time before the first capture states that it held "
+        "from then on.",
     )
     frame: Frame | None = None
     """From Python, a DataFrame of puts in place of `records`."""

@@ -37,6 +37,7 @@ from clwl_spark.lakehouse.ingest.whole_capture import gap_notes, incomplete_capt
 from clwl_spark.lakehouse.job.ingest import Captures
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.stated_start import state_start
 from clwl_spark.mq.text.lists import among
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import TableInput, UserTable, open_tables, read_whole
@@ -152,6 +153,9 @@ class TableIngest:
             )
 
         self._stored.write(plan, delivery.source, self._context.progress)
+        valid_from = self._options.valid_from
+        if valid_from and valid_from < plan.snapshots[0].start:
+            state_start(self._context.lake, valid_from)
         # Puts before the first capture are served by a copy of it, which may be outdated now. MQ's
         # loaded events are then applied to the new snapshots.
         drop_outdated_copy(self._context.lake)

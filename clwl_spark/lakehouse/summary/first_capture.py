@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.events.periods import snapshot_periods
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.clocks import zones_of
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.stated_start import stated_start
 from clwl_spark.lakehouse.summary.doubt import UNDELIVERED, Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.unplaced import count_puts
@@ -120,8 +121,10 @@ def puts_before_first_capture(inquiry: Inquiry) -> Iterator[Doubt]:
     in_force = snapshot_periods(lake)[copy_id]
     copy = _Copy(copy_id, from_epoch_micros(in_force.start), from_epoch_micros(in_force.end))
     period = TimeSpan(copy.start, copy.end)
+    period &= TimeSpan(until=stated_start(lake))
     if not period.overlaps(inquiry.span):
         return
+    inquiry = Inquiry(inquiry.context.during(period))
     for subject, causes in _messages_in_doubt(inquiry, copy).items():
         yield _as_doubt(subject, causes, period & inquiry.span, captured_at=copy.end)
 

@@ -338,6 +338,15 @@ def test_the_first_export_covers_the_puts_shortly_before_it_except_for_its_outag
     assert [(x.kind, x.size) for x in doubts] == [("BEFORE_FIRST_CAPTURE", 20)]
 
 
+@pytest.mark.slow
+def test_the_first_export_can_be_stated_to_have_held_earlier(lake):
+    tables = exports({12: estate()})
+    job = lake.daily(tables, pd.concat([puts(1), puts(5)]), as_of="at", valid_from=at(4))
+    assert [(x["kind"], x["size"]) for x in job.doubts] == [("BEFORE_FIRST_CAPTURE", 10)]
+    assert lake.daily(tables, as_of="at", valid_from=at(0)).verdict == "ok"
+    assert lake.view("doubts").isEmpty()
+
+
 @pytest.mark.core
 def test_a_pause_between_two_exports_is_a_hole_if_it_has_puts(lake):
     tables = exports({24 * day + 6: estate() for day in (0, 1, 2, 9, 10, 20)})

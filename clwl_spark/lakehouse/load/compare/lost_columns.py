@@ -134,11 +134,27 @@ class ColumnHistory:
         if values:
             # An exporter can be redeployed in the middle of a day.
             last_hour = self._hour(max(values))
+            is_lost = self._is_lost_after(last_hour, puts, values)
             puts = {time: number for time, number in puts.items() if self._hour(time) > last_hour}
-            is_lost = is_expected and bool(puts) and self._is_missed(qmgr, column, puts)
+            is_lost = is_lost or (
+                is_expected and bool(puts) and self._is_missed(qmgr, column, puts)
+            )
         else:
             is_lost = is_expected or self._is_missed(qmgr, column, puts)
         return sum(puts.values()) if is_lost else 0
+
+    def _is_lost_after(self, hour: int, puts: Mapping[int, int], values: Mapping[int, int]) -> bool:
+        """Return whether an input's own days show a loss: all puts before an hour had a value."""
+        earlier = [time for time in puts if self._hour(time) < hour]
+        later = [time for time in puts if self._hour(time) // HOURS > hour // HOURS]
+        earlier_days = {self._hour(time) // HOURS for time in earlier}
+        later_days = {self._hour(time) // HOURS for time in later}
+        return (
+            len(earlier_days) >= _FEWEST_DAYS
+            and all(values.get(time) == puts[time] for time in earlier)
+            and all(sum(puts[time] for time in times) >= _FEWEST_PUTS for times in (earlier, later))
+            and (any(map(_is_weekend, earlier_days)) or not all(map(_is_weekend, later_days)))
+        )
 
     def _had_in_all_inputs(self, qmgr: str, column: str, day: int) -> bool:
         """Return whether a column is expected of any input without a feed.

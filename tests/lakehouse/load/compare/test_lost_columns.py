@@ -29,6 +29,10 @@ def on(days, values, **options):
     return [supplied(day, values, **options) for day in days]
 
 
+def backfill(*inputs):
+    return inputs[0][0], {time: counts for _, part in inputs for time, counts in part.items()}
+
+
 UNTIL_NOON = dict.fromkeys(range(8, 12), 40)
 SITES = {
     "all had it": ([*on([0], 40), *on([1, 2, 5], 0)], [1, 2, 5]),
@@ -46,6 +50,8 @@ SITES = {
         [supplied(day, 20 * (hour < 17), [hour]) for day in WEEK for hour in (15, 16, 17)],
         [],
     ),
+    "lost in a backfill": ([backfill(*on(range(3), 40), supplied(3, 0)), supplied(4, 0)], [0, 4]),
+    "a backfill that ends with a weekend": ([backfill(*on(range(5), 40), *on([5, 6], 0))], []),
     "two sources": ([supplied(day, values) for day in WEEK for values in (40, 0)], []),
 }
 
