@@ -329,7 +329,7 @@ class Draws:
             return True
         # The counts show that each message made its own choice, so the messages need not be read.
         is_stated = own.handles.is_stated or effective_bind(hop) == Bind.ON_GROUP
-        if is_stated and hop.place not in self._bound_puts:
+        if is_stated and hop.place not in self.bound_puts:
             return False
         return bool(own.handles.movable(hop)[own.hour])
 
@@ -596,7 +596,7 @@ class Draws:
         return list(visits_of(self.paths_of(snapshot_id).flow(put), put))
 
     @cached_property
-    def _bound_puts(self) -> set[Put]:
+    def bound_puts(self) -> set[Put]:
         return {group.put for group in self.counts.groups if group.path.is_bound}
 
     @cached_property

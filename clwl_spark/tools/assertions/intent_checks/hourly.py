@@ -39,6 +39,7 @@ from clwl_spark.tools.assertions.intent_checks.draws import Draws
 from clwl_spark.tools.assertions.intent_checks.flows import (
     Portion,
     bypassed_hosts,
+    is_for_queue,
     load_by_route,
     load_name,
     load_of,
@@ -412,19 +413,33 @@ class HourlyCheck:
             for hour, groups in self._counts.by_name[standby.queue].items():
                 if misuse := self._misuse(hour, groups, standby):
                     yield misuse
-            for group in self._on_earlier_target(standby.queue):
+            for group in self._left_out_of(standby.queue):
+                bypassed = self._flows.bypassed(group.snapshot_id, group.put, standby)
                 cell = (group.hour, group.snapshot_id, group.put)
-                if any(self._bypassed_earlier(*cell, standby)):
+                if bypassed or any(self._bypassed_earlier(*cell, standby)):
                     yield _uncounted(group, standby)
 
-    def _on_earlier_target(self, queue: str) -> list[Group]:
-        """Return a group for each hour and alias whose handle may keep an earlier target."""
+    def _left_out_of(self, queue: str) -> list[Group]:
+        """Return a group for each hour and put that only another reading takes to a queue."""
         groups = {}
-        for group in self._counts.by_earlier_target[queue]:
-            choices = self._draws.kept.of(group.hour, group.snapshot_id, group.put)
-            routes = (branch.route for kept in choices for branch in kept.then.hop.branches)
-            if any(route and route[c.DEST_OBJECT] == queue for route in routes):
-                groups[group.hour, group.put] = group
+        for group in self._counts.by_possible_name[queue]:
+            hour, snapshot_id, put = group.hour, group.snapshot_id, group.put
+            starts = [put]
+            for kept in self._draws.kept.of(hour, snapshot_id, put):
+                starts += kept.then.next_hops
+                routes = (branch.route for branch in kept.then.hop.branches)
+                names = {route[c.DEST_OBJECT] for route in routes if route}
+                drawn = kept.cohort.route
+                if queue in names and not (drawn and drawn.dest_object == queue):
+                    groups[hour, put] = group
+
+            # If the draw takes some of a put's messages there, their readings cover the others.
+            is_counted = any(each.put == put for each in self._counts.by_name[queue].get(hour, ()))
+            is_open = group.host and group.recorded_on(put.qmgr) < group.messages
+            if is_open and not is_counted:
+                flows = self._flows.paths_of(snapshot_id).flows(starts).values()
+                if any(is_for_queue(flow, queue) for flow in flows):
+                    groups[hour, put] = group
         return list(groups.values())
 
     def _misuse(self, hour: datetime, groups: Sequence[Group], standby: Target) -> BadHour | None:
@@ -545,8 +560,11 @@ class HourlyCheck:
             yield from skews
 
         for target in dict.fromkeys(target for targets in by_hour.values() for target in targets):
-            for group in self._on_earlier_target(target.queue):
-                if matches(fact.request.sender, group.put.qmgr):
+            for group in self._left_out_of(target.queue):
+                # The few messages that a rotation has sent elsewhere are only rounding.
+                is_kept = self._draws.kept.of(group.hour, group.snapshot_id, group.put)
+                is_bound = is_kept or group.put in self._draws.bound_puts
+                if is_bound and matches(fact.request.sender, group.put.qmgr):
                     yield _uncounted(group, target)
 
     def _covers(self, fact: ShareFact, target: Target, group: Group) -> bool:
@@ -615,7 +633,7 @@ class HourlyCheck:
 
 
 def _uncounted(group: Group, target: Target) -> BadHour:
-    """Return an hour as unproven, because a handle may add messages that the draw lacks."""
+    """Return an hour as unproven, because another reading may add messages that the draw lacks."""
     found = "an unknown number of messages"
     puts = f"{group.put.target} on {group.put.qmgr}"
     return BadHour(
@@ -625,8 +643,9 @@ def _uncounted(group: Group, target: Target) -> BadHour:
         is_explained_by=None,
         verdict=Verdict.UNKNOWN,
         reason=(
-            f"a handle for {puts} may have stayed open since that name led to {target.queue}. An "
-            "open_id, a recorded route or null_open_id=own would settle it"
+            f"the puts to {puts} can reach {target.queue} through another gateway, or through a "
+            "handle from when their name led there. A recorded route would settle it. For an "
+            "application's old handle, so would an open_id or null_open_id=own"
         ),
         groups=[group],
     )

@@ -13,12 +13,11 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.runs.stated_handles import stated_handles
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.frames import open_views
-from clwl_spark.mq.vocabulary import Bind, NullOpenId, RouteSource, Via
+from clwl_spark.mq.vocabulary import Bind, RouteSource, Via
 from clwl_spark.routing.paths.model import Put
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import distinct_rows, to_arrow
@@ -40,12 +39,13 @@ class StoredPath:
     """The names and the routes of one stored path.
 
     Attributes:
-        earlier_targets: the asserted queues that an alias on it has named, which a handle can keep.
+        possible_names: the asserted queues that a name on it leads to on any queue manager, or has
+            led to. Another reading can take the messages there.
         recorded_on: the queue managers whose choice MQ has recorded.
     """
 
     used_names: set[str] = field(default_factory=set)
-    earlier_targets: set[str] = field(default_factory=set)
+    possible_names: set[str] = field(default_factory=set)
     routes: set[RouteKey] = field(default_factory=set)
     recorded_on: set[str] = field(default_factory=set)
     via: str = Via.LOCAL.value
@@ -53,7 +53,7 @@ class StoredPath:
 
     @property
     def names(self) -> set[str]:
-        return self.used_names | self.earlier_targets
+        return self.used_names | self.possible_names
 
 
 class Group(NamedTuple):
@@ -103,7 +103,7 @@ class RoutedCounts:
             [*patterns, *(fact.queue for fact in self._limits if fact.queue)]
         )
         patterns += [fact.queue or "*" for fact in self._limits]
-        patterns += [name for _, name in aliases]
+        patterns += aliases
         is_named = matches_any("object_name", patterns) | matches_any("dest_object", patterns)
 
         def select(hop_traffic: DataFrame, traffic: DataFrame) -> list[DataFrame]:
@@ -131,7 +131,7 @@ class RoutedCounts:
         for hop in hops:
             path = paths[hop["path_id"]]
             path.used_names |= {hop["object_name"], hop["dest_object"]}
-            path.earlier_targets.update(aliases.get((hop["at_qmgr"], hop["object_name"]), ()))
+            path.possible_names.update(aliases.get(hop["object_name"], ()))
             path.routes.add((hop["at_qmgr"], hop["dest_qmgr"], hop["channel"]))
             path.is_bound |= bool(hop["bound"])
             if hop["hop"] == 1:
@@ -150,11 +150,11 @@ class RoutedCounts:
         return by_name
 
     @cached_property
-    def by_earlier_target(self) -> dict[str, list[Group]]:
-        """The groups that pass an alias which no longer names a queue, by that queue."""
+    def by_possible_name(self) -> dict[str, list[Group]]:
+        """The groups that only another reading can take to a queue, by that queue."""
         by_queue = defaultdict(list)
         for group in self.groups:
-            for queue in group.path.earlier_targets - group.path.used_names:
+            for queue in group.path.possible_names - group.path.used_names:
                 by_queue[queue].append(group)
         return by_queue
 
@@ -197,26 +197,34 @@ class RoutedCounts:
 
         return bool(self._read(["traffic"], select)[0])
 
-    def _aliases_of(self, queues: Sequence[str]) -> dict[tuple[str, str], set[str]]:
-        """Return which of some queues each queue manager's aliases have ever named.
+    def _aliases_of(self, queues: Sequence[str]) -> dict[str, set[str]]:
+        """Return the names that have ever led to some queues, each with those that it has led to.
 
-        The draw follows a handle with an open_id to an earlier target, but not one of unknown age.
+        A handle can keep its alias's earlier target, or be on a gateway that gives it another.
         """
-        if not queues or stated_handles(self._lake) == NullOpenId.OWN:
-            return {}
+        aliases: dict[str, set[str]] = defaultdict(set)
+        if not queues:
+            return aliases
         plans = self._lake.read_or_empty(ROUTE_PLANS.name)
-        is_alias = F.col(c.RESOLVED_OBJECT) != F.col(c.OBJECT_NAME)
-        plans = plans.where(is_alias & matches_any(c.RESOLVED_OBJECT, queues))
+        named = plans.select(c.OBJECT_NAME, c.RESOLVED_OBJECT)
         # A handle can be older than its first put, so a target counts even if no put has met it.
-        target_name = F.concat_ws("", c.TARGET, c.RNAME)
-        defined = self._lake.read_or_empty(QUEUES.name).withColumn(c.TARGET, target_name)
-        defined = defined.where((F.col(c.TARGET) != "") & matches_any(c.TARGET, queues))
-        named = plans.select(c.QMGR, c.OBJECT_NAME, c.RESOLVED_OBJECT)
-        named = named.union(defined.select(c.QMGR, c.QUEUE, c.TARGET))
-        aliases = defaultdict(set)
-        for qmgr, name, target in distinct_rows(named, *named.columns):
-            aliases[qmgr, name].add(target)
-        return dict(aliases)
+        defined = self._lake.read_or_empty(QUEUES.name)
+        named = named.union(defined.select(c.QUEUE, F.concat_ws("", c.TARGET, c.RNAME)))
+        target = F.col(c.RESOLVED_OBJECT)
+        named = named.where((target != "") & (target != F.col(c.OBJECT_NAME)))
+
+        unread = set(queues)
+        while unread:
+            rows = distinct_rows(
+                named.where(matches_any(c.RESOLVED_OBJECT, unread)), *named.columns
+            )
+            unread = set()
+            for name, later in rows:
+                reached = {later, *aliases.get(later, ())}
+                if not reached <= aliases[name]:
+                    aliases[name] |= reached
+                    unread.add(name)
+        return aliases
 
     def _records(self) -> Iterator[DataFrame]:
         """Yield the hops of stored paths that have the route which MQ recorded."""

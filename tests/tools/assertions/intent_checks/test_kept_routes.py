@@ -174,6 +174,51 @@ def test_a_handle_of_unknown_age_counts_for_the_earlier_target_of_its_alias(tmp_
 
 
 @pytest.mark.slow
+def test_a_put_counts_for_the_queue_that_an_unused_gateway_leads_to(tmp_path):
+    """G1 and G2 give each name another target. Only FREE has no handle, and so uses both."""
+    channels = [(name, "PAY", {}) for name in ("A", "B", "G1", "G2")]
+    channels += [(name, "EDGE", {}) for name in ("SHOP", "G1", "G2")]
+    free = {"defbind": "NOTFIXED"}
+    queues, expected = [], {}
+    for gateway in ("G1", "G2"):
+        for name in ("KEPT", "SPARE", "FREE"):
+            target = f"{name}.{gateway}"
+            queues += [(host, target, "PAY", free) for host in "AB"]
+            remote = {"qtype": "QREMOTE", "rname": target, "rqmname": "ANY"}
+            queues.append((gateway, name, "EDGE", remote))
+        remote = {"qtype": "QREMOTE", "rname": f"NEXT.{gateway}", "rqmname": "A"}
+        queues += [
+            (gateway, "ANY", "", {"qtype": "QREMOTE"}),
+            (gateway, "CHAIN", "EDGE", remote),
+            ("A", f"NEXT.{gateway}", "", {"qtype": "QALIAS", "target": f"END.{gateway}"}),
+            ("A", f"END.{gateway}", "", {}),
+        ]
+        expected |= {
+            f"load(KEPT.{gateway} on A) <= 10 per hour": False,
+            f"load(KEPT.{gateway} on A) <= 60 per hour": True,
+            f"load(END.{gateway} on A) <= 10 per hour": False,
+            f"share(KEPT.{gateway} to A) >= 90%": False,
+            f"standby(SPARE.{gateway} on A)": False,
+            f"load(FREE.{gateway} on A) <= 20 per hour": True,
+            f"share(FREE.{gateway} to A) between 45% and 55%": True,
+        }
+    file = tmp_path / "intent.yml"
+    file.write_text(json.dumps({"assertions": [{"name": each, "fact": each} for each in expected]}))
+    times = pd.date_range(FIRST_DAY, periods=61, freq="1min")
+    binds = dict.fromkeys(("KEPT", "SPARE", "CHAIN"), "ON_OPEN") | {"FREE": "NOT_FIXED"}
+    rows = [("SHOP", name, bind, 1, time) for name, bind in binds.items() for time in times]
+    messages = pd.DataFrame(rows, columns=["qmgr", "object_name", "bind", "open_id", "put_time"])
+    # At the same time as the others, FREE would always get the same turn of a gateway's rotation.
+    messages.loc[messages["object_name"] == "FREE", "put_time"] += timedelta(hours=2)
+    job = {"valid_from": FIRST_DAY, "time_zone": "UTC", "feed": "pay", "period": "2026-12-07"}
+    with cw.lake(tmp_path / "lake", create=True, settings={"null_open_id": "own"}) as lake:
+        night = lake.daily(tables_of(channels, queues), messages, gates=file, **job).to_json()
+    gates = {gate["gate"]: gate for gate in night["validate_outcomes"]["results"]}
+    assert not night["failures"]
+    assert {fact: gates[fact]["verdict"] == "PASSED" for fact in expected} == expected
+
+
+@pytest.mark.slow
 def test_assert_counts_the_handles_that_can_stay_before_anything_is_put(tmp_path):
     def expected(name, kind, lost, other):
         if kind in STANDBYS:
