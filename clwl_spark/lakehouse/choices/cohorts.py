@@ -21,14 +21,17 @@ from clwl_spark.lakehouse.choices.uses import (
     drawn_route,
     is_recorded,
     puts_to,
+    read_candidates,
     read_uses,
+    route_key,
+    usable,
 )
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
 from clwl_spark.mq.vocabulary import Bind, DefBind, NullOpenId
 from clwl_spark.routing.paths.model import Put
-from clwl_spark.rows import group_by
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT
@@ -36,6 +39,8 @@ from clwl_spark.tables.timestamps import DAY, from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
 _NAMES: Final = (c.QMGR, c.OBJECT_NAME, c.OBJECT_QMGR)
+_AT_FIRST_GATEWAY: Final = 2
+"""The hop on which a message comes straight from its application's queue manager."""
 _TIME_DIGITS: Final = 20
 _HASHES: Final = 2**31
 _DAYS: Final = (7, 56, 448, 70_000)
@@ -122,12 +127,12 @@ class Draw:
         """Return the cohorts, each with the snapshot of its open if the lake has that."""
         rough = self.rough_cohorts()
         with_handles = {cohort.target for cohort in rough if cohort.hop == 1 and cohort.is_bound}
-        later = [cohort for cohort in rough if cohort.hop > 1]
         return self._with_records(
             [
                 *(each for each in rough if each.hop == 1 and each.target not in with_handles),
                 *self.only(with_handles)._application_cohorts(),  # noqa: SLF001
-                *self._channel_cohorts(later),
+                *(each for each in rough if each.hop > 1 and not each.is_bound),
+                *self._channel_cohorts(),
             ]
         )
 
@@ -179,8 +184,10 @@ class Draw:
         return cohort.recorded() if use.is_recorded else cohort
 
     def _chooser_of(self, use: Use) -> Chooser:
+        if use.has_channel_handle:
+            return Chooser.CHANNEL
         if use.is_bound:
-            return Chooser.HANDLE if use.hop == 1 else Chooser.CHANNEL
+            return Chooser.HANDLE
         may_be_kept = use.hop == 1 and self.null_open_id != NullOpenId.OWN
         if may_be_kept and any(kind.may_keep_handle(use.plan) for kind in self.kinds[use.target]):
             return Chooser.SHARED if self.null_open_id else Chooser.UNSTATED
@@ -198,28 +205,26 @@ class Draw:
 
     # The handles of channels.
 
-    def _channel_cohorts(self, cohorts: Sequence[Cohort]) -> list[Cohort]:
+    def _channel_cohorts(self) -> list[Cohort]:
         """Date the handles of gateways' channels. A channel has one at a time for each queue."""
-        free = [cohort for cohort in cohorts if not cohort.is_bound]
-        bound = [cohort for cohort in cohorts if cohort.is_bound]
-        for period in self._earlier_periods() if bound else ():
+        own = [use for use in self.uses if use.has_channel_handle]
+        cohorts: dict[int, Cohort] = {}
+        for period in self._earlier_periods() if own else ():
             uses, _ = read_uses(read_counts(self._during(*period)))
-            # A record shows the route of the handle, as its open does.
-            opens = group_by(
-                (use for use in uses if use.happens and (use.is_recorded or not use.is_bound)),
-                _channel_of,
-            )
-            bound = [_with_open(cohort, opens.get(_channel_of(cohort), ())) for cohort in bound]
-            if all(cohort.opened_under for cohort in bound):
+            uses = [use for use in uses if use.happens]
+            candidates = read_candidates(self.counts.lake, uses)
+            by_channel = group_by(uses, _channel_of)
+            varying = _varying_channels(uses, candidates)
+            is_complete = True
+            for position, use in enumerate(own):
+                last, before = _last_open(use, by_channel.get(_channel_of(use), ()))
+                is_varying = _channel_of(use) in varying
+                is_dated = not (is_varying or _has_lost_route(before, last, candidates))
+                cohorts[position] = _with_open(self._cohort_of(use), use, last, is_dated=is_dated)
+                is_complete &= bool(last and (before or is_varying))
+            if is_complete:
                 break
-        # The open that bound a cohort is one of the choices of a free cohort too.
-        counted = {cohort.choosers for cohort in bound}
-        return bound + [
-            cohort._replace(choices=cohort.choices - 1)
-            if (_channel_of(cohort), cohort.snapshot_id, cohort.route) in counted
-            else cohort
-            for cohort in free
-        ]
+        return list(cohorts.values())
 
     # The handles and groups of applications.
 
@@ -317,19 +322,66 @@ def _read_milestones(period: Lake, targets: Collection[Put]) -> dict[tuple[str, 
     return {(qmgr, name, to): _Milestones(*times) for qmgr, name, to, *times in rows}
 
 
-def _channel_of(use: Use | Cohort) -> tuple[str, int, Put]:
+def _channel_of(use: Use) -> tuple[str, int, Put]:
     """Identify a channel's handle by the queue manager where its messages were first put."""
     return use.target.qmgr, use.hop, use.place
 
 
-def _with_open(cohort: Cohort, opens: Sequence[Use]) -> Cohort:
-    """Give a cohort the last open of its channel that precedes it."""
-    earlier = [use for use in opens if use.first_put <= cohort.first_put]
-    last = max(earlier, key=lambda use: (use.first_put, use.is_recorded), default=None)
-    opened_under = last.snapshot_id if last else None
-    choosers = (_channel_of(cohort), opened_under, cohort.route)
-    cohort = cohort._replace(opened_under=opened_under, choosers=choosers, choices=1)
-    return cohort.recorded() if last and last.is_recorded else cohort
+def _varying_channels(
+    uses: Sequence[Use], candidates: Mapping[int, Sequence[Row]]
+) -> set[tuple[str, int, Put]]:
+    """Return the handles whose channel can have carried other messages than the draw gives it.
+
+    Those can have opened the queue at another time, or have kept the channel from stopping. The
+    cause is a choice that its sender has, or messages that the sender passes on for others.
+    """
+    chosen = set()
+    for use in uses:
+        turns = {route_key(row).turn for row in usable(candidates.get(use.plan[c.PLAN_ID], ()))}
+        if len(turns) > 1:
+            chosen.update((use.place.qmgr, host) for host, _ in turns)
+    relayed = {use.place.qmgr for use in uses if use.hop > _AT_FIRST_GATEWAY}
+    return {
+        _channel_of(use)
+        for use in uses
+        if (use.target.qmgr, use.place.qmgr) in chosen or use.place.qmgr in relayed
+    }
+
+
+def _last_open(use: Use, of_channel: Sequence[Use]) -> tuple[Use | None, Use | None]:
+    """Return the last open of a channel's handle up to a use, and the use before that open."""
+    # A record shows the route of the handle, as its open does.
+    opens = (each for each in of_channel if each.is_recorded or not each.is_bound)
+    earlier = (each for each in opens if each.first_put <= use.first_put)
+    latest = max(earlier, key=lambda each: (each.first_put, each.is_recorded), default=None)
+    last = latest if use.is_bound else use
+    if last is None:
+        return None, None
+    time = last.last_put if last.last_put <= use.first_put else last.first_put
+    before = (each for each in of_channel if each.first_put < time)
+    return last, max(before, key=lambda each: each.last_put, default=None)
+
+
+def _has_lost_route(
+    before: Use | None, reopen: Use | None, candidates: Mapping[int, Sequence[Row]]
+) -> bool:
+    """Return whether an open replaced a route that is gone. A handle on another one has stayed."""
+    if not (before and before.route and reopen):
+        return False
+    routes = usable(candidates.get(reopen.plan[c.PLAN_ID], ()))
+    return all(route_key(row).turn != before.route.turn for row in routes)
+
+
+def _with_open(cohort: Cohort, use: Use, last: Use | None, *, is_dated: bool) -> Cohort:
+    """Give a use's cohort its channel's last open, which `is_dated` if every reading has it."""
+    drawn_under = last.snapshot_id if last else None
+    cohort = cohort._replace(
+        choosers=(_channel_of(use), drawn_under, cohort.route),
+        choices=1 if use.is_bound else use.messages,
+    )
+    if last and last.is_recorded:
+        return cohort._replace(opened_under=drawn_under).recorded()
+    return cohort._replace(opened_under=drawn_under if is_dated else None)
 
 
 def _open_key() -> Column:

@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.choices.uses import (
     read_candidates,
     read_put_kinds,
     read_uses,
+    usable,
 )
 from clwl_spark.lakehouse.counts.dispositions import EndingCount
 from clwl_spark.lakehouse.counts.reading import Counts
@@ -37,7 +38,6 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import FIRST
 
 _TOO_LONG: Final = frozenset({2030, 2031, 2218})
-_SHARED_CLUSTER_RULES: Final = (1, 2)
 _SURE_MESSAGES: Final = 2
 """A route that expects this many messages gets at least one, wherever its rotation starts."""
 
@@ -93,7 +93,11 @@ def find_risks(
         return []
     candidates = read_candidates(counts.lake, uses)
     may_be_kept = [
-        use for use in uses if use.is_bound or (use.hop == 1 and null_open_id != NullOpenId.OWN)
+        use
+        for use in uses
+        if use.is_bound
+        or use.has_channel_handle
+        or (use.hop == 1 and null_open_id != NullOpenId.OWN)
     ]
     places = {use.place for use in may_be_kept}
     definitions = read_past(lake, history, places, is_complete=False)
@@ -143,13 +147,9 @@ def _without_harmless_lengths(
     }
 
 
-def _usable(candidates: Sequence[Row]) -> list[Row]:
-    return [row for row in candidates if row[c.ELIMINATED_BY] not in _SHARED_CLUSTER_RULES]
-
-
 def _untried_routes(cohort: Cohort, candidates: Sequence[Row], drawn: _Drawn) -> Routes:
     """Return the routes that a cohort may have had, and on which the draw proves nothing."""
-    routes = as_routes(_usable(candidates) if cohort.is_bound else surviving(candidates))
+    routes = as_routes(usable(candidates) if cohort.is_bound else surviving(candidates))
     # The longest message need not have been among those on a route of the draw.
     tried = () if cohort.put.length and len(routes) > 1 else drawn.get(_choice_of(cohort), {})
     return {key: row for key, row in routes.items() if key not in tried}

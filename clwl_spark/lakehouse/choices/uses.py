@@ -3,14 +3,14 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.mq.algorithm.resolution import BIND_OF, REQUEST, Request
+from clwl_spark.mq.algorithm.resolution import BIND_OF, REQUEST, Request, binds_channel
 from clwl_spark.mq.vocabulary import Bind, Disposition, RouteSource
 from clwl_spark.routing.choice.recorded import parse_record, recorded_hosts
 from clwl_spark.routing.paths.model import HARMFUL, UNREADABLE_CAUSES, Put
@@ -19,6 +19,8 @@ from clwl_spark.tables import MESSAGES, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import CAUSE, CLASS_ID, DISPOSITION, FIRST_PLAN_ID, HAPPENS, HOP
+
+_SHARED_CLUSTER_RULES: Final = (1, 2)
 
 Turn = tuple[str, str]
 """A queue manager and a channel, which have one turn in a rotation for all queues."""
@@ -44,6 +46,11 @@ class RouteKey(NamedTuple):
 def route_key(route: Row) -> RouteKey:
     channel = "" if route[c.IS_LOCAL] else route[c.CHANNEL] or ""
     return RouteKey(route[c.DEST_QMGR], channel, route[c.DEST_OBJECT] or "")
+
+
+def usable(candidates: Sequence[Row]) -> list[Row]:
+    """Return the candidates that a handle can be on, whether or not a new open would take them."""
+    return [row for row in candidates if row[c.ELIMINATED_BY] not in _SHARED_CLUSTER_RULES]
 
 
 class Use(NamedTuple):
@@ -73,6 +80,12 @@ class Use(NamedTuple):
     first_put: int
     last_put: int
     messages: int
+
+    @property
+    def has_channel_handle(self) -> bool:
+        """Whether a gateway's channel keeps the route, from these messages or from earlier ones."""
+        binds = binds_channel(self.place.request(""), self.plan[c.KIND], self.plan[c.BIND_DEFAULT])
+        return self.hop > 1 and (self.is_bound or binds)
 
     def is_on_lost_route(self, candidates: Mapping[int, Sequence[Row]]) -> bool:
         """Return whether the messages are bound to a route that their plan does not list."""
@@ -117,7 +130,7 @@ def read_uses(counts: Counts) -> tuple[list[Use], dict[Put, float]]:
     ).collect()
 
     plan_ids = sorted({plan_id for row in rows for plan_id in row[:2] if plan_id is not None})
-    names = [c.PLAN_ID, *REQUEST, c.BIND_DEFAULT, "choices"]
+    names = [c.PLAN_ID, *REQUEST, c.KIND, c.BIND_DEFAULT, "choices"]
     stored = counts.lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, plan_ids, names=names).to_pylist()
     # Each copy of a DIRECT publication can go to only one queue manager.
     plans = {plan[c.PLAN_ID]: plan for plan in stored if (plan["choices"] or 0) <= 1}

@@ -142,6 +142,42 @@ def test_a_gateway_that_loses_a_host_is_in_doubt_if_its_handle_is_older(spark, t
         assert in_doubt(lake, "UNKNOWN_CHOICE") == {("APP", "VIA.EARLY"): 76}
 
 
+def test_a_channel_can_have_an_older_handle_than_the_draw_gives_it(spark, tmp_path):
+    """Each case exists once for each start of its rotation, so that the draw is lucky in one."""
+    pairs = {name: [f"{name}.1", f"{name}.2"] for name in ("MANY1", "MANY2", "ONE1", "ONE2")}
+    single = {name: [name] for name in ("CUT0", "CUT1", "CUT2")}
+    gateways = pairs | single | {"WELL": ["WELL.1", "WELL.2"]}
+    senders = ["APP", "H3", *(qmgr for qmgrs in gateways.values() for qmgr in qmgrs)]
+    down = [*single, *(f"{name}.{name[-1]}" for name in pairs)]
+
+    def queues(*hosts_of_cut):
+        rows = [queue(host, "ORDERS") for host in HOSTS]
+        rows += [queue(host, "CUT") for host in hosts_of_cut]
+        for name, qmgrs in gateways.items():
+            remote = {"rname": "CUT" if name in single else "ORDERS", "rqmname": "ANY"}
+            for qmgr in qmgrs:
+                rows.append(queue(qmgr, f"VIA.{name}", qtype="QREMOTE", **remote))
+                rows.append(queue(qmgr, "ANY", qtype="QREMOTE", cluster="", rname="", rqmname=""))
+        return rows
+
+    # A channel on the deleted instance opens the queue again, but one on H1 stays there.
+    tables = history(
+        estate(START, senders, [], queues("H1", "H2", "H3")),
+        estate(FAILURE, senders, down, queues("H1", "H3")),
+    )
+    records = [
+        *(puts(name, "CUT", count=int(name[-1])) for name in ("CUT1", "CUT2")),
+        *(
+            puts("APP", f"VIA.{name}", "2026-12-07T09:57Z", 2 if "ONE" in name else 20)
+            for name in gateways
+        ),
+    ]
+    with cw.lake(tmp_path / "lake", create=True, spark=spark) as lake:
+        assert daily(lake, tables, pd.concat(records).assign(bind="NOT_FIXED")).verdict == "unknown"
+        names = {name for _, name in in_doubt(lake, "UNKNOWN_CHOICE")}
+    assert names == {f"VIA.{name}" for name in pairs | single}
+
+
 @pytest.mark.parametrize(("stated", "verdict"), [("shared", "unknown"), ("own", "ok")])
 def test_the_setting_settles_what_is_unstated_and_is_remembered(spark, tmp_path, stated, verdict):
     place = tmp_path / "lake"
