@@ -507,10 +507,10 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
         yield "validate --outcomes", f"{period}: {text.gates_text(checked)}"
 
 
-def notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
+def notes(context: Context, result: DailyResult) -> Iterator[str]:
     from clwl_spark.cli.screen.daily import SHOWN_CAUSES
     from clwl_spark.cli.screen.load_notes import load_notes
-    from clwl_spark.lakehouse.runs.run_record import own_opens_notes
+    from clwl_spark.lakehouse.runs.stated_handles import own_opens_notes
 
     if result.ingest:
         yield from ingest.problem_notes(result.ingest.to_json())
@@ -527,7 +527,7 @@ def notes(_options: DailyOptions, result: DailyResult) -> Iterator[str]:
         links = replace(result.load.summary.links, merged=0)
         yield from load_notes(replace(result.load.summary, late=0, known=0, links=links))
     if result.route:
-        yield from own_opens_notes(result.route.own_opens)
+        yield from own_opens_notes(context.lake, result.route.own_opens)
 
 
 def _exit_code(result: DailyResult) -> int:
@@ -583,7 +583,7 @@ def main(common: Common, options: DailyOptions) -> int:
         stack.enter_context(taking_turn(context, settings))
         with showing_progress(context, screen, "daily") as reporting:
             result = _with_current_fixes(context, run_daily_job(reporting, settings))
-        screen.note(*notes(options, result))
+        screen.note(*notes(context, result))
         print_result(screen, result, show(context, options, result))
         for validation in result.validations:
             validate.print_hidden_notes(screen, validation)

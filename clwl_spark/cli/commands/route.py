@@ -107,11 +107,11 @@ def _run_for_json(context: Context, options: RouteRunOptions) -> RouteResult:
     return replace(result, whole_lake=summarize_lake(context, with_hops=bool(result.hops)))
 
 
-def show(_context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
+def show(context: Context, _options: RouteRunOptions, result: RouteResult) -> TextParts:
     from clwl_spark.cli.screen.route import hops_table, run_summary_table
     from clwl_spark.lakehouse.job.route import stale_note
     from clwl_spark.lakehouse.route.hops.coverage import hop_figures
-    from clwl_spark.lakehouse.runs.run_record import own_opens_notes
+    from clwl_spark.lakehouse.runs.stated_handles import own_opens_notes
 
     verdict = result.summary.run
     yield from _verdict_parts(verdict)
@@ -119,7 +119,7 @@ def show(_context: Context, _options: RouteRunOptions, result: RouteResult) -> T
     yield run_summary_table(result.summary)
     if verdict.dispositions:
         yield from ("", hops_table(hop_figures(verdict.dispositions.by_hop)))
-    yield from own_opens_notes(result.summary.own_opens)
+    yield from own_opens_notes(context.lake, result.summary.own_opens)
     yield from map(stale_note, result.stale[:1])
 
 

@@ -23,7 +23,6 @@ from clwl_spark.routing.options import APPLY, NO_OPERATOR, TRANSFORM
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.spark.files import escape_glob
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.portable import error_condition
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -214,23 +213,6 @@ class Run:
         if keys_as_of:
             name += _BY_KEY + "-".join(map(str, keys_as_of))
         return replace(self, checkpoint=name)
-
-
-def count_own_opens(lake: Lake) -> int:
-    """Count the routed BIND_ON_OPEN messages that had no open_id, so each counted as an open."""
-    return sum(lake.in_memory(RUNS.name)["own_opens"].drop_null().to_pylist())
-
-
-def own_opens_notes(count: int) -> list[str]:
-    """Return the warning about ON_OPEN messages without an open_id; nothing if there are none."""
-    if not count:
-        return []
-    warning = (
-        f"ON_OPEN messages without an open_id: {count:,}. Each was treated as a "
-        "separate open. If an application keeps a handle open, give its messages the "
-        "same open_id, or route with --set null_open_id=shared"
-    )
-    return [warning]
 
 
 @dataclass(frozen=True, slots=True)

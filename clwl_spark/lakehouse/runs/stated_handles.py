@@ -34,6 +34,23 @@ def are_handles_stated(lake: Lake) -> bool:
     return stated_handles(lake) is not None
 
 
+def own_opens_notes(lake: Lake, count: int | None = None) -> list[str]:
+    """Return the warning about ON_OPEN messages without an open_id, until that has been stated.
+
+    `count` is that of one run; None = all that the lake has routed.
+    """
+    if count is None:
+        count = sum(lake.in_memory(RUNS.name)["own_opens"].drop_null().to_pylist())
+    if not count or are_handles_stated(lake):
+        return []
+    warning = (
+        f"ON_OPEN messages without an open_id: {count:,}. Each was treated as a separate open. "
+        "If that is right, route once with --set null_open_id=own. If an application keeps a "
+        "handle open, give its messages the same open_id, or route with --set null_open_id=shared"
+    )
+    return [warning]
+
+
 def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOptions:
     """Store a first statement of `null_open_id`, and return the options with the lake's value.
 

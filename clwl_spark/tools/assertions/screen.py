@@ -59,7 +59,7 @@ def explain_failed_assertions(report: AssertionReport) -> list[RenderableType]:
                 Text(f"  and {counted(more, 'more case')} (use --json to list all)", "dim")
             )
         fact = assertion.statement.fact
-        if fact.kind == "load" and result.verdict != AssertionVerdict.ERROR:
+        if fact.kind == "load" and result.verdict == AssertionVerdict.FAILED:
             queue = fact.queue if fact.queue and "*" not in fact.queue else "QUEUE"
             parts.append(Text(f"  {advice_for(queue)}"))
     return parts

@@ -63,7 +63,7 @@ def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
     """Simulate how MQ reallocates a stopped channel's waiting messages, and store the results."""
     import structlog
 
-    from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
+    from clwl_spark.lakehouse.runs.stated_handles import own_opens_notes
     from clwl_spark.tools.reallocate.events import read_events
     from clwl_spark.tools.reallocate.reallocate import reallocate
 
@@ -71,7 +71,7 @@ def run(context: Context, options: ReallocateOptions) -> ReallocationResult:
     events = [single] if single else read_events(context.lake, str(options.events))
     summary = reallocate(context.lake, events, context.routed_rule_set())
     structlog.get_logger().info("reallocated", events=len(events), seconds=summary.seconds)
-    return ReallocationResult(summary, own_opens_notes(count_own_opens(context.lake)))
+    return ReallocationResult(summary, own_opens_notes(context.lake))
 
 
 def _single_event(options: ReallocateOptions, zone: tzinfo) -> ChannelEvent | None:

@@ -12,7 +12,7 @@ from clwl_spark.cli.screen.output_files import html_page, write_page
 from clwl_spark.errors import InputError, MissingLakeError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.dispositions import format_amount
-from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
+from clwl_spark.lakehouse.runs.stated_handles import own_opens_notes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.skipped_snapshots import skipped_text, watching_skipped
 from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
@@ -185,7 +185,7 @@ def _details(lake: Lake, warning: str) -> Row:
         "lake": lake.root,
         "algorithm": lake_semantics(lake).algorithm,
         "warning": warning,
-        "notes": [f"In the whole lake, {note}" for note in own_opens_notes(count_own_opens(lake))],
+        "notes": [f"In the whole lake, {note}" for note in own_opens_notes(lake)],
         "shares": busiest_shares(lake),
         "publications": busiest_publications(lake),
     }

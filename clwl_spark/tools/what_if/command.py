@@ -235,12 +235,12 @@ def run(context: Context, options: WhatIfOptions) -> WhatIf:
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
-    from clwl_spark.lakehouse.runs.run_record import count_own_opens, own_opens_notes
+    from clwl_spark.lakehouse.runs.stated_handles import own_opens_notes
     from clwl_spark.tools.what_if.screen import what_if_parts
 
     yield from what_if_parts(result, options.limit)
     if result.method == WhatIfMethod.REPLAY:
-        yield from own_opens_notes(count_own_opens(context.lake))
+        yield from own_opens_notes(context.lake)
 
 
 def run_history(context: Context, options: WhatIfOptions) -> ReplayedHistory:

@@ -44,3 +44,6 @@ def test_messages_without_an_open_id_are_counted_and_reported(spark, tmp_path, c
     assert main(["route", "--lake", mark_checked(lake).root]) == 0
     shown = " ".join(capsys.readouterr().out.split())
     assert "ON_OPEN messages without an open_id: 4. Each was treated as a separate open" in shown
+    put(45, bind="ON_OPEN")
+    assert main(["route", "--lake", lake.root, "--set", "null_open_id=own"]) == 0
+    assert "without an open_id" not in " ".join(capsys.readouterr().out.split())

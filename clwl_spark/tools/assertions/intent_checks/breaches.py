@@ -54,7 +54,10 @@ _LOOK_BACK: Final = timedelta(days=7)
 """How long before the period a change is looked for, if none in the period explains a failure."""
 _UNEXPLAINED: Final = "No recent change of choice explains it."
 _REMEDY: Final = "Remove the cause, or correct the assertion."
-_REMEDY_IF_UNPROVEN: Final = "Supply what is missing, remove the cause, or correct the assertion."
+_REMEDY_IF_UNPROVEN: Final = (
+    "Supply what is missing (for a handle: null_open_id, open_id or recorded_route), remove the "
+    "cause, or correct the assertion."
+)
 _COMPARISONS: Final = {
     ComparisonOperator.EQUAL: "",
     ComparisonOperator.UNEQUAL: "not ",

@@ -284,6 +284,7 @@ def test_an_unproven_assertion_is_unknown_until_the_fact_is_stated(tmp_path):
     assert (tolerant.verdict, tolerant.failed) == ("unknown", False)
     assert (unproven.verdict, unproven.failed, asserted.failed) == ("unknown", True, True)
     assert "null_open_id=own" in unproven.to_json()["verdict_text"]
+    assert "clwl advise" not in f"{unproven.to_json()}{asserted}"
     assert (asserted.to_json()["failed"], asserted.to_json()["unknown"]) == (2, 2)
 
     with cw.lake(tmp_path / "lake", settings={"null_open_id": "own"}) as lake:
