@@ -276,6 +276,11 @@ class Draws:
                 kept = [each.then for each in self.kept.of(hour, snapshot_id, put)]
                 yield Stream(self.paths_of(snapshot_id), put, total_of(cell), own, kept)
 
+    def may_be_bound(self, hour: datetime, snapshot_id: str, put: Put) -> bool:
+        """Return whether some of an hour's messages may follow an earlier one on any hop."""
+        binds = (self._binds(visit, snapshot_id, hour) for visit in self._visits(snapshot_id, put))
+        return any(binds) or bool(self.kept.of(hour, snapshot_id, put))
+
     def _pools(self, groups: Iterable[Group], meter: Meter) -> list[_Pool]:
         pools: dict[Hashable, _Pool] = {}
         for (hour, snapshot_id, put), cell in _cells(groups).items():
@@ -329,7 +334,7 @@ class Draws:
             return True
         # The counts show that each message made its own choice, so the messages need not be read.
         is_stated = own.handles.is_stated or effective_bind(hop) == Bind.ON_GROUP
-        if is_stated and hop.place not in self.bound_puts:
+        if is_stated and hop.place not in self._bound_puts:
             return False
         return bool(own.handles.movable(hop)[own.hour])
 
@@ -596,7 +601,7 @@ class Draws:
         return list(visits_of(self.paths_of(snapshot_id).flow(put), put))
 
     @cached_property
-    def bound_puts(self) -> set[Put]:
+    def _bound_puts(self) -> set[Put]:
         return {group.put for group in self.counts.groups if group.path.is_bound}
 
     @cached_property

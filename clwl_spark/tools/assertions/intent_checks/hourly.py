@@ -69,6 +69,7 @@ from clwl_spark.tools.assertions.model import (
     Statement,
     matches,
 )
+from clwl_spark.tools.shared.loads.handles import FEW_MESSAGES
 from clwl_spark.tools.shared.loads.scenarios import loads_during
 from clwl_spark.tools.shared.loads.traffic import HourlyPuts
 
@@ -433,10 +434,10 @@ class HourlyCheck:
                 if queue in names and not (drawn and drawn.dest_object == queue):
                     groups[hour, put] = group
 
-            # If the draw takes some of a put's messages there, their readings cover the others.
+            # A rotation that takes some of a put's messages there takes as many from any start.
             is_counted = any(each.put == put for each in self._counts.by_name[queue].get(hour, ()))
             is_open = group.host and group.recorded_on(put.qmgr) < group.messages
-            if is_open and not is_counted:
+            if is_open and (not is_counted or self._draws.may_be_bound(hour, snapshot_id, put)):
                 flows = self._flows.paths_of(snapshot_id).flows(starts).values()
                 if any(is_for_queue(flow, queue) for flow in flows):
                     groups[hour, put] = group
@@ -562,9 +563,13 @@ class HourlyCheck:
         for target in dict.fromkeys(target for targets in by_hour.values() for target in targets):
             for group in self._left_out_of(target.queue):
                 # The few messages that a rotation has sent elsewhere are only rounding.
-                is_kept = self._draws.kept.of(group.hour, group.snapshot_id, group.put)
-                is_bound = is_kept or group.put in self._draws.bound_puts
-                if is_bound and matches(fact.request.sender, group.put.qmgr):
+                cell = (group.hour, group.snapshot_id, group.put)
+                elsewhere = self._counts.by_possible_name[target.queue]
+                messages = total_of(
+                    x for x in elsewhere if (x.hour, x.put) == (group.hour, group.put)
+                )
+                matters = messages > FEW_MESSAGES or self._draws.may_be_bound(*cell)
+                if matters and matches(fact.request.sender, group.put.qmgr):
                     yield _uncounted(group, target)
 
     def _covers(self, fact: ShareFact, target: Target, group: Group) -> bool:

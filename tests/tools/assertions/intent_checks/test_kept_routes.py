@@ -175,13 +175,13 @@ def test_a_handle_of_unknown_age_counts_for_the_earlier_target_of_its_alias(tmp_
 
 @pytest.mark.slow
 def test_a_put_counts_for_the_queue_that_an_unused_gateway_leads_to(tmp_path):
-    """G1 and G2 give each name another target. Only FREE has no handle, and so uses both."""
+    """G1 and G2 give each name another target. Only FREE uses both of them."""
     channels = [(name, "PAY", {}) for name in ("A", "B", "G1", "G2")]
     channels += [(name, "EDGE", {}) for name in ("SHOP", "G1", "G2")]
     free = {"defbind": "NOTFIXED"}
     queues, expected = [], {}
     for gateway in ("G1", "G2"):
-        for name in ("KEPT", "SPARE", "FREE"):
+        for name in ("KEPT", "SPARE", "FREE", "ODD", "EVEN"):
             target = f"{name}.{gateway}"
             queues += [(host, target, "PAY", free) for host in "AB"]
             remote = {"qtype": "QREMOTE", "rname": target, "rqmname": "ANY"}
@@ -198,6 +198,7 @@ def test_a_put_counts_for_the_queue_that_an_unused_gateway_leads_to(tmp_path):
             f"load(KEPT.{gateway} on A) <= 60 per hour": True,
             f"load(END.{gateway} on A) <= 10 per hour": False,
             f"share(KEPT.{gateway} to A) >= 90%": False,
+            f"share(ODD.{gateway} to A) >= 90%": False,
             f"standby(SPARE.{gateway} on A)": False,
             f"load(FREE.{gateway} on A) <= 20 per hour": True,
             f"share(FREE.{gateway} to A) between 45% and 55%": True,
@@ -207,6 +208,9 @@ def test_a_put_counts_for_the_queue_that_an_unused_gateway_leads_to(tmp_path):
     times = pd.date_range(FIRST_DAY, periods=61, freq="1min")
     binds = dict.fromkeys(("KEPT", "SPARE", "CHAIN"), "ON_OPEN") | {"FREE": "NOT_FIXED"}
     rows = [("SHOP", name, bind, 1, time) for name, bind in binds.items() for time in times]
+    # Two names that are put in turn each keep to one gateway, without any handle.
+    in_turn = product(times[:60] + timedelta(hours=5), ("ODD", "EVEN"))
+    rows += [("SHOP", name, "NOT_FIXED", 1, time) for time, name in in_turn]
     messages = pd.DataFrame(rows, columns=["qmgr", "object_name", "bind", "open_id", "put_time"])
     # At the same time as the others, FREE would always get the same turn of a gateway's rotation.
     messages.loc[messages["object_name"] == "FREE", "put_time"] += timedelta(hours=2)
