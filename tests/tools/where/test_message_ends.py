@@ -1,6 +1,7 @@
 """`where` and a message's page end each message as the view `puts` does."""
 
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 from support.estates.post_office import SENDER, depth, sender, texts, write
@@ -8,6 +9,7 @@ from support.lakes import served_lakes
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.counts.writing import refresh_counts
+from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.route.run import RouteOptions, route
 
 pytestmark = pytest.mark.full
@@ -79,7 +81,11 @@ def lake(spark, tmp_path_factory):
     route(lake.tables, RouteOptions(hops=8))
     refresh_counts(lake.tables)
     (folder / "strict.yml").write_text(FAILING_GATE)
-    assert lake.validate(f"s{len(CASES) - 1}", gates=folder / "strict.yml").status == "QUARANTINED"
+    # So would any other command that writes, when it publishes.
+    with patch("clwl_spark.lakehouse.publish.publishing.refresh_endings"):
+        last = lake.validate(f"s{len(CASES) - 1}", gates=folder / "strict.yml")
+        publish_traffic(lake.tables, "", as_it_is=True)
+    assert last.status == "QUARANTINED"
     return lake
 
 
