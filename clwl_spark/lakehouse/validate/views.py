@@ -70,6 +70,7 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.published import ANSWERS
 
 ORDERED_WORDS: Final = "ordered_words"
 _IN_GROUP: Final = "in_group"
@@ -697,5 +698,6 @@ SNAPSHOT_INDEXES: Final = {
 TABLE_KEYS: Final = {
     table.name: tuple(other_than(table.keys or table.names, c.SNAPSHOT_ID))
     for table in TABLES.values()
+    if table not in ANSWERS
 }
-"""The columns that identify a row of each table within a snapshot."""
+"""The columns that identify a row of each table within a snapshot. Sums of messages have none."""
