@@ -157,4 +157,5 @@ def _write_times(lake: Lake, kind: str, times: TimeRanges) -> None:
 def _write(lake: Lake, kind: str, rows: Iterable[Row]) -> None:
     schema = lake.arrow_schema(VERDICT_MARKS.name)
     table = pa.Table.from_pylist([{**row, c.KIND: kind} for row in rows], schema)
-    lake.replace(VERDICT_MARKS.name, table, c.KIND, [kind])
+    if table.to_pylist() != _rows(lake, kind):
+        lake.replace(VERDICT_MARKS.name, table, c.KIND, [kind])

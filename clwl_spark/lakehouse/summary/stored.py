@@ -87,8 +87,9 @@ def store_coverage(lake: Lake, periods: Sequence[SourcePeriod]) -> None:
     table = pa.Table.from_pylist(rows, lake.arrow_schema(STORED_COVERAGE.name))
     # A hole in the status can come to light days later. It is a doubt only where puts needed it.
     before = lake.in_memory(STORED_COVERAGE.name).to_pylist()
-    mark_due(lake, _changed_times(_status_holes(before), _status_holes(rows)))
-    lake.overwrite(STORED_COVERAGE.name, table)
+    if table.to_pylist() != before:
+        mark_due(lake, _changed_times(_status_holes(before), _status_holes(rows)))
+        lake.overwrite(STORED_COVERAGE.name, table)
 
 
 def _of_days(doubts: Iterable[Doubt]) -> Iterator[tuple[Hashable, TimeSpan]]:

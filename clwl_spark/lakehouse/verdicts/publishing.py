@@ -90,16 +90,20 @@ def publish_verdicts(context: Context, job: JobFindings | None = None, patience:
             expire_gate_findings(lake, horizon)
         stored = read_published(lake)
         backlog = list(unrouted_messages(Inquiry(context)))
-        marks.mark_days_due(lake, [*stored.damaged, *_days_with_unrouted(stored.days)])
-        marks.mark_due(lake, _times_of_unrouted(lake, backlog))
+        marks.mark_days_due(lake, stored.damaged)
+        # Every publication finds these again, so they need no mark.
+        unrouted = _times_of_unrouted(lake, backlog) | times_of_spans(
+            span_of_day(day, context.zone) for day in _days_with_unrouted(stored.days)
+        )
         days = {day: _without_standing(rows) for day, rows in stored.days.items()}
 
         # Half of a run's results would show false harm, so its days keep their old findings.
         is_whole = not (is_running(lake) or recorded_changes(lake, ChangeKind.RESTATING))
         due = marks.read_due(lake) if is_whole else None
-        if due and due.times:
+        times = due.times | unrouted if due else NEVER
+        if times:
             with releasing():
-                days = _with_derived(context, days, due.times, job, has_backlog=bool(backlog))
+                days = _with_derived(context, days, times, job, has_backlog=bool(backlog))
         digests = write_days(lake, _with_standing(context, days, backlog), stored)
         marks.mark_published(lake, due, digests)
 
