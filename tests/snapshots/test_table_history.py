@@ -121,11 +121,11 @@ def test_versions_that_overlap_are_named_once_as_the_user_wrote_them():
 def test_only_an_object_that_has_ended_shows_that_deletions_are_recorded():
     rows = [("A", "ENABLED", at(3), at(7)), ("A", "DISABLED", at(7), None)]
     rows.append(("B", "ENABLED", at(5), None))
-    assert history(queues(*rows)).unconfirmed_since() == at(5)
-    assert history(queues(*rows, ("C", "ENABLED", at(3), at(4)))).unconfirmed_since() is None
-    assert history(queues(*rows).assign(dbt_is_deleted="False")).unconfirmed_since() is None
+    assert history(queues(*rows)).may_lack_deletions()
+    assert not history(queues(*rows, ("C", "ENABLED", at(3), at(4)))).may_lack_deletions()
+    assert not history(queues(*rows).assign(dbt_is_deleted="False")).may_lack_deletions()
     of_dlt = queues(*rows).rename(columns=lambda name: name.replace("dbt_", "_dlt_"))
-    assert history(of_dlt, as_of="_dlt_valid_from").unconfirmed_since() is None
+    assert not history(of_dlt, as_of="_dlt_valid_from").may_lack_deletions()
 
 
 @pytest.mark.core
