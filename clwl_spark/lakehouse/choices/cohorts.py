@@ -335,7 +335,7 @@ def _varying_channels(
     Those can have opened the queue at another time, or have kept the channel from stopping. The
     cause is a choice that its sender has, or messages that the sender passes on for others.
     """
-    chosen = set()
+    chosen: set[tuple[str, str]] = set()
     for use in uses:
         turns = {route_key(row).turn for row in usable(candidates.get(use.plan[c.PLAN_ID], ()))}
         if len(turns) > 1:
