@@ -27,10 +27,15 @@ _STATUS: Final = re.compile(
 )
 
 
-def reject_binary_status_table(name: str) -> None:
-    """Raise `IngestError` if a file's name, or that of its folder, suggests such a table."""
+def reject_binary_status_table(name: str, content: bytes) -> None:
+    """Raise `IngestError` if a binary table's name, folder or content suggests channel status."""
     path = PurePath(name.lower())
-    if path.suffix in _BINARY_TABLES and "status" in path.parent.name + path.name:
+    if path.suffix not in _BINARY_TABLES:
+        return
+    # Parquet stores each column's least and greatest value without compression.
+    has_status = re.search(rb"RUNNING|RETRYING|INACTIVE|STOPPED", content)
+    has_channel = re.search(rb"channel|chl", content, re.IGNORECASE)
+    if "status" in path.parent.name + path.name or (has_status and has_channel):
         raise _error(name)
 
 

@@ -2,6 +2,7 @@
 
 import zipfile
 
+import pandas as pd
 import pytest
 
 from clwl_spark.errors import IngestError
@@ -30,6 +31,13 @@ def parse(folder, name, text):
 def test_it_is_rejected_under_any_name(tmp_path, name, text):
     with pytest.raises(IngestError, match=f"{name} is a table"):
         parse(tmp_path, name, text)
+
+
+def test_parquet_is_recognized_by_its_content(tmp_path):
+    poll = {"qmgr": ["QM1"], "channel": ["TO.QM2"], "state": ["RETRYING"]}
+    pd.DataFrame(poll).to_parquet(tmp_path / "polls.parquet")
+    with pytest.raises(IngestError, match=r"polls\.parquet is a table"):
+        parse(tmp_path, "notes.txt", "")
 
 
 def test_it_is_rejected_in_an_archive_of_captures(tmp_path):
