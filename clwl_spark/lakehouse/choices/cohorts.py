@@ -217,8 +217,9 @@ class Draw:
             varying = _varying_channels(uses, candidates)
             is_complete = True
             for position, use in enumerate(own):
-                last, before = _last_open(use, by_channel.get(_channel_of(use), ()))
-                is_varying = _channel_of(use) in varying
+                channel = _channel_of(use)
+                last, before = _last_open(use, by_channel.get(channel, ()))
+                is_varying = channel in varying
                 is_dated = not (is_varying or _has_lost_route(before, last, candidates))
                 cohorts[position] = _with_open(self._cohort_of(use), use, last, is_dated=is_dated)
                 is_complete &= bool(last and (before or is_varying))

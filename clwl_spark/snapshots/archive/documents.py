@@ -124,7 +124,8 @@ def describe_text(file: str, name: str, text: str) -> Iterator[Document]:
         kind = Kind.STATUS
     else:
         kind = Kind.FAILURE if is_failed_dump(name, text) else Kind.OTHER
-    stamp, is_utc = _latest([at[1] for at in (*find_headings(text), *COLLECTED.finditer(text))])
+    dated_lines = (*find_headings(text), *COLLECTED.finditer(text))
+    stamp, is_utc = _latest(line[1] for line in dated_lines)
     qmgrs = tuple(dict.fromkeys(_QMGR.findall(text)))
     channels_down = None
     if kind == Kind.STATUS:

@@ -244,7 +244,8 @@ def note_lost_columns(
     loads = (load for load in current_loads(lake) if not FeedPeriod.of_load(load[LOAD_ID]))
     history = ColumnHistory(loads, min(times.first for _, times in tables), lake_zone(lake))
     for file, times in sorted(tables, key=itemgetter(1)):
-        senders, lost = history.compare(_latest_days(counts[file.load_id]), options.unmapped)
+        recent_counts = _latest_days(counts[file.load_id])
+        senders, lost = history.compare(recent_counts, options.unmapped)
         history.add(senders)
         file.sender_counts = senders_to_text(senders)
         first, last = map(to_epoch_micros, times)

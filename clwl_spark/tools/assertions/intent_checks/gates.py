@@ -230,9 +230,10 @@ class AssertionGates:
             is_own |= assertion.feed in (self.feed, *own.feeds)
         elif is_limit:
             names = map(queues.balanced_behind, everyone.busiest_names(breach.puts))
+            balanced_queue = next(filter(None, names), None)
             # No weights prove a limit that depends on an open choice.
-            if breach.verdict == Verdict.HARM and (queue := next(filter(None, names), None)):
-                fix = f"{breach.finding.fix} {advice_for(queue)}"
+            if balanced_queue and breach.verdict == Verdict.HARM:
+                fix = f"{breach.finding.fix} {advice_for(balanced_queue)}"
                 breach = replace(breach, finding=replace(breach.finding, fix=fix))
             if not feeds:  # Some messages are over the limit, whichever name they have used.
                 return _Owned(breach)

@@ -95,7 +95,7 @@ class _RealHandles:
         return replace(found, verdict=AssertionVerdict.UNKNOWN, worst=case, failing=(case,))
 
     def _before_change(self) -> list[Group]:
-        """Return the groups with the last routes of each put that the snapshot will route anew."""
+        """Return the groups with each put's last routes before the checked snapshot applies."""
         order = snapshot_catalog(self._context.lake).ordered
         checked = self._paths.network.snapshot_id
         # A snapshot without a start is a proposal, which would follow all others.
