@@ -84,8 +84,14 @@ def run(context: Context, options: IncidentOptions) -> Incident:
         if finding.kind == FindingKind.ASSERTION and finding.verdict != Verdict.OK
     ]
     latest = LatestSnapshot.of(context, unless=found.after)
+    current_puts = [
+        replace(put, ways=[replace(way, remedy=latest.current_fix(way.remedy)) for way in put.ways])
+        for put in found.puts
+    ]
     return replace(
         found,
+        puts=current_puts,
+        comparison=latest.current_comparison(found.comparison),
         assessment=assess(found.assessment, published.doubts),
         doubts=published.doubts,
         warnings=[*breaches, *found.warnings],

@@ -19,15 +19,19 @@ from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
 from clwl_spark.mq.attributes import column_default
 from clwl_spark.mq.commands import with_warning
 from clwl_spark.mq.vocabulary import Disposition
+from clwl_spark.routing.paths.caches import stale_records
 from clwl_spark.routing.paths.changes.apply import NO_EFFECT
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.changes.operations import NothingHitError
 from clwl_spark.routing.paths.changes.rows import ChangedRow
+from clwl_spark.routing.paths.compare import FlowComparison
+from clwl_spark.routing.paths.connections.authority import looks_refused
+from clwl_spark.routing.paths.connections.chlauth import Entrance, check_chlauth
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.findings import Finding
-from clwl_spark.routing.paths.flows import Flow
-from clwl_spark.routing.paths.model import Ending
-from clwl_spark.routing.paths.network import open_network
+from clwl_spark.routing.paths.flows import Endings, Flow
+from clwl_spark.routing.paths.model import ChannelAnswer, Ending
+from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.routing.paths.queues import queue_rejection, shadowed_instances
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import QUEUES
@@ -51,6 +55,10 @@ _MOST_FOLLOWED: Final = 10
 """Following the puts takes planning, so an answer's later fixes are only checked for repairs."""
 _STEP: Final = re.compile(r"^on (\S+): (.+?)(?: \(warning: .*)?$")
 _DELETION: Final = re.compile(r"(DELETE QLOCAL\([^()]+\)) \(warning: [^()]*\) on ([\w./%]*[\w/%])")
+_SET_OR_REFRESH: Final = re.compile(
+    r"((?:SET AUTHREC|SET(?= CHLAUTH)|REFRESH(?= CLUSTER))(?: [A-Z]+\((?:'[^']*'|[^()'<])*\))+)"
+    r"(?: \(warning: [^()]*\))? on ([\w./%]*[\w/%])"
+)
 
 
 class _Trial(NamedTuple):
@@ -81,10 +89,12 @@ class LatestSnapshot:
         # `incident` words its steps as `on QM1: COMMAND`.
         text = _STEP.sub(r"\2 on \1", fix)
         # `extract_commands` leaves these out, because a person must decide on them first.
-        deletions = [f"{command} ON '{qmgr}'" for command, qmgr in _DELETION.findall(text)]
-        if not (deletions or has_commands(text)) or self._paths is None:
+        guarded = [*_DELETION.findall(text), *_SET_OR_REFRESH.findall(text)]
+        if not (guarded or has_commands(text)) or self._paths is None:
             return fix
-        commands = [*extract_commands(self._paths.network, text), *deletions]
+        network = self._paths.network
+        commands = extract_commands(network, text)
+        commands += [f"{each} ON '{qmgr}'" for each, qmgr in guarded if qmgr in network.defined]
         trial = self._trial(self._paths, commands)
         if not trial.why:
             return fix
@@ -107,9 +117,28 @@ class LatestSnapshot:
         return replace(ending, diagnosis=diagnosis(ending)) if ending.fix else ending
 
     def current_flow(self, flow: Flow) -> Flow:
-        endings = {self.current_ending(end): share for end, share in flow.endings.items()}
-        streamed = {self.current_ending(end): share for end, share in flow.streamed.items()}
-        return replace(flow, endings=endings, streamed=streamed)
+        def current(endings: Endings) -> Endings:
+            return {self.current_ending(ending): share for ending, share in endings.items()}
+
+        flow_hops = [
+            replace(flow_hop, doubts=[*map(self.current_ending, flow_hop.doubts)])
+            for flow_hop in flow.flow_hops
+        ]
+        return replace(
+            flow,
+            flow_hops=flow_hops,
+            endings=current(flow.endings),
+            eventual=current(flow.eventual),
+            streamed=current(flow.streamed),
+        )
+
+    def current_comparison(self, comparison: FlowComparison) -> FlowComparison:
+        changes = []
+        for change in comparison.changes:
+            before = self.current_flow(change.before)
+            after = before if change.after is change.before else self.current_flow(change.after)
+            changes.append(replace(change, before=before, after=after))
+        return replace(comparison, changes=changes)
 
     def current_counts(self, dispositions: DispositionCounts) -> DispositionCounts:
         counts = [
@@ -167,6 +196,9 @@ def _latest_paths(context: Context, unless: str | None) -> Paths | None:
 
 def _try_commands(paths: Paths, commands: Sequence[str], *, follows_puts: bool) -> _Trial:
     snapshot = f"snapshot {paths.network.snapshot_id}"
+    if commands and all(_has_lost_its_reason(paths.network, command) for command in commands):
+        # That is no proof of a repair, because the snapshot may lack the rules or the cache.
+        return _Trial((), f"The fix is withdrawn, because {snapshot} does not show the fault.")
     left = [command for command in commands if not _is_made(paths, command)]
     made = [command for command in commands if command not in left]
     refusals = [*filter(None, (_refusal_despite(paths, command) for command in made))]
@@ -180,6 +212,33 @@ def _try_commands(paths: Paths, commands: Sequence[str], *, follows_puts: bool) 
     why = f"Part of this is already repaired in {snapshot}." if made else ""
     objection = _objection(paths, left) if left and follows_puts else ""
     return _Trial((), objection) if objection else _Trial(left, why)
+
+
+def _has_lost_its_reason(network: Network, command: str) -> bool:
+    """Return whether a snapshot lacks the fault for which a SET or REFRESH command is advised.
+
+    No flow would show what these undo: SET CHLAUTH replaces a rule's MCAUSER, SET AUTHREC hides a
+    generic profile, and REFRESH CLUSTER empties a healthy cache.
+    """
+    from clwl_spark.routing.paths.changes import parser  # noqa: PLC0415
+    from clwl_spark.tools.shared.mqsc.statements import ScriptStatement  # noqa: PLC0415
+
+    if not command.startswith(("SET", "REFRESH")):
+        return False
+    change = parser.parse_change(command)
+    if not isinstance(change, parser.OtherCommand):
+        return False
+    qmgr = change.on
+    statement = ScriptStatement(qmgr, change.text, "", 0)
+    name = statement.key.name
+    if statement.words == ("SET", "AUTHREC"):
+        profile = statement.stated("PROFILE")
+        queues = (profile,) if profile else ()
+        return not looks_refused(network, qmgr, statement.stated("PRINCIPAL"), queues)
+    if statement.words == ("SET", "CHLAUTH"):
+        check = check_chlauth(network, Entrance(qmgr, name, statement.stated("QMNAME")))
+        return all(obstacle.answer != ChannelAnswer.NO for obstacle in check.obstacles)
+    return all(record.cached[c.CLUSTER] != name for record in stale_records(network).get(qmgr, ()))
 
 
 def _objection(paths: Paths, commands: Sequence[str]) -> str:

@@ -4,12 +4,14 @@ import re
 import shutil
 
 import pytest
+from support.estates.post_office import BACK_STOP, grant, texts
 from support.estates.small_estates import member, network_of, script, shown
 from support.lakes.served_lakes import run
 from support.lakes.tutorial import TUESDAY, tutorial_lake
 
 import clwl_spark as cw
 from clwl_spark.cli import main
+from clwl_spark.routing.paths.caches import stale_records
 from clwl_spark.routing.paths.changes.effect import Effect
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.model import Put
@@ -138,6 +140,43 @@ def test_a_stray_queue_is_not_deleted_once_it_is_shared(spark):
     assert "DELETE" not in LatestSnapshot(lambda: paths("CLUSTER(K)")).current_fix(ending.fix)
 
 
+def post_office(spark, *lines):
+    return Paths(network_of(spark, *texts([("GATE", line) for line in lines]).values()))
+
+
+@pytest.mark.parametrize(
+    ("fault", "repair", "command"),
+    [
+        (
+            BACK_STOP,
+            "SET CHLAUTH(SHOP.GATE) TYPE(QMGRMAP) QMNAME(SHOP) MCAUSER('shop')",
+            "SET CHLAUTH(SHOP.GATE)",
+        ),
+        (grant("ORDERS.*", "AUTHRMV(PUT)"), grant("ORDERS.*", "AUTHADD(PUT,GET)"), "SET AUTHREC"),
+        (grant("", "AUTHRMV(CONNECT)"), grant("", "AUTHADD(CONNECT)"), "SET AUTHREC"),
+    ],
+    ids=["blocked channel", "no authority to put", "no authority to connect"],
+)
+def test_access_is_not_granted_again_over_another_repair(spark, fault, repair, command):
+    denied = post_office(spark, fault)
+    (fix,) = {problem.fix for problem in denied.flow(Put("SHOP", "SEND")).problems}
+    assert command in fix
+    assert LatestSnapshot(lambda: denied).current_fix(fix) == fix
+    assert "SET" not in LatestSnapshot(lambda: post_office(spark, fault, repair)).current_fix(fix)
+
+
+def test_a_cache_is_refreshed_only_while_it_is_outdated(spark):
+    def paths(cached):
+        host = member("HOST", "ALTER QMGR REPOS(K)", "DEFINE QLOCAL(PAY) CLUSTER(K) PUT(ENABLED)")
+        record = f"QUEUE(PAY) TYPE(QCLUSTER) CLUSTER(K) CLUSQMGR(HOST) CLUSQT(QLOCAL) PUT({cached})"
+        return Paths(network_of(spark, host, member("APP"), shown("APP", "QCLUSTER", record)))
+
+    outdated = paths("DISABLED")
+    (record,) = stale_records(outdated.network)["APP"]
+    assert "REFRESH CLUSTER(K)" in LatestSnapshot(lambda: outdated).current_fix(record.fix)
+    assert "REFRESH" not in LatestSnapshot(lambda: paths("ENABLED")).current_fix(record.fix)
+
+
 def test_only_the_rest_of_a_half_repaired_fault_is_advised(broken):
     fix = f"{fix_for(broken, 'put-disabled')}, and ALTER QLOCAL(SMALL) MAXMSGL(100) on HOST"
     advice = LatestSnapshot(lambda: broken).current_fix(fix)
@@ -172,7 +211,9 @@ def test_a_job_and_an_earlier_snapshots_paths_do_not_advise_a_repair_again(tmp_p
     puts = tmp_path / "puts.csv"
     puts.write_text("qmgr,object_name,put_time\nA,PAY,2026-09-01T09:00:00Z\n")
     put = ["--from=A", "--object=PAY", "--snapshot=day1"]
-    for command in (["daily", f"--records={puts}"], ["explain", *put], ["trace", *put]):
+    period = ["--since=2026-09-01T08:00:00Z", "--until=2026-09-01T10:00:00Z"]
+    incident = ["incident", "--object=PAY", *period]
+    for command in (["daily", f"--records={puts}"], ["explain", *put], ["trace", *put], incident):
         capsys.readouterr()
         main([*command, f"--lake={tmp_path}/lake", "--json"])
         output = capsys.readouterr().out

@@ -101,6 +101,11 @@ def cluster_command_obstacles(network: Network, entrance: Entrance) -> Sequence[
     return connecting if connecting and putting else putting
 
 
+def looks_refused(network: Network, qmgr: str, user: str, queues: tuple[str, ...]) -> bool:
+    """Return whether a channel's user seems unable to put to `queues`, or to connect if none."""
+    return _look_up_authority(network, qmgr, user, queues).looks_refused
+
+
 def _users_at_risk(
     network: Network, entrance: Entrance, queues: tuple[str, ...], grants: dict[str, _Grant]
 ) -> list[str]:
@@ -216,7 +221,7 @@ def _authority_obstacle(
     selection = {"OBJTYPE": "QUEUE" if queues else "QMGR", "PRINCIPAL": user}
     check = f"{commands.command('DISPLAY', 'ENTAUTH', None, OBJNAME=queue, **selection)} on {qmgr}"
     add = commands.command("SET", "AUTHREC", None, PROFILE=queue, **selection, AUTHADD=permissions)
-    fix = f"run {check}. If the authority is missing, run {add}"
+    fix = f"run {check}. If the authority is missing, run {add} on {qmgr}"
     evidence = tuple(
         (row, f"{user} has {row[c.AUTHORITIES] or 'no authority'}") for row in grant.rows
     )
