@@ -255,7 +255,6 @@ INTERNAL: Final = frozenset(
         FINAL_COUNTS,
         OPEN_HANDLES,
         PATH_COUNTS,
-        PATHS,
         PENDING_PUTS,
         REALLOCATION_CHOICES,
         REPEATED_PUTS,

@@ -9,7 +9,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
 from clwl_spark.tables import hops as j
 from clwl_spark.tables.declare import Column, Table, boolean, text
-from clwl_spark.tables.routing import MESSAGES
+from clwl_spark.tables.routing import MESSAGES, OPTIONS
 
 HELD_PATH_ID: Final = "held_path_id"
 PREDICTED_PATH_ID: Final = "predicted_path_id"
@@ -39,7 +39,7 @@ DOWN_SINCE: Final = "down_since"
 DOWN_UNTIL: Final = "down_until"
 IS_OVER_LIMIT: Final = "is_over_limit"
 FAILS_NEXT: Final = "fails_next"
-FIRST_NAMES: Final = {c.OBJECT_NAME: "first_object_name", c.OBJECT_QMGR: "first_object_qmgr"}
+FIRST_NAMES: Final = k.FIRST_NAMES
 DELAY: Final = (DELAYED_UNTIL, WAIT_CAUSE, WAIT_QMGR, WAIT_OBJECT)
 """The columns that say until when, and why, an ending was delayed."""
 
@@ -102,7 +102,7 @@ HELD_PATHS: Final = Table(
     "and waits join it to the messages",
     (
         replace(_ID, comment="Hash of the path's rows"),
-        *k.PATHS.columns[1:],
+        *k.PATHS.only_columns(k.STEP, *k.STEP_NAMES),
         *(text(y, f"{x} of the first put, or its class of names") for x, y in FIRST_NAMES.items()),
         text(
             PART,
@@ -141,8 +141,6 @@ HELD_PATHS: Final = Table(
 )
 
 MESSAGE_KEY: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, j.FIRST_PLAN_ID, c.RUN_ID)
-OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.APPLICATION)
-"""The columns of `messages` that the counts need."""
 
 HELD_MESSAGES: Final = Table(
     "held_messages",

@@ -6,11 +6,14 @@ from typing import Final
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as j
-from clwl_spark.tables.declare import Column, Table, boolean, text
+from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, text
 from clwl_spark.tables.timestamps import MINUTE
 
-PATH_ID: Final = "path_id"
+PATH_ID: Final = c.PATH_ID
 STEP: Final = "step"
+ARRIVAL: Final = "arrival"
+FIRST_NAMES: Final = {name: f"first_{name}" for name in (c.OBJECT_NAME, c.OBJECT_QMGR)}
+"""The columns of a path that have the names of its first put."""
 PUT_DATE: Final = "put_date"
 LENGTH_CLASS: Final = "length_class"
 WEIGHT: Final = "messages"
@@ -42,12 +45,21 @@ STEP_NAMES: Final = tuple(x.name for x in _STEP_COLUMNS)
 
 PATHS: Final = Table(
     "paths",
-    "One row per distinct path and row that its messages have in outcomes or hops. Concurrent "
-    "writers can repeat a row, so select distinct rows",
+    f"{FOR_ANALYSTS} One row per distinct path and hop on it. The view hops joins it to outcomes",
     (
         Column(PATH_ID, "bigint", "Hash of the path's rows"),
         Column(STEP, "int", "Position of the row in its path, from 1"),
         *_STEP_COLUMNS,
+        Column(
+            ARRIVAL,
+            "int",
+            "This hop's position in outcomes.at_seqs and plan_ids, from 1; null = the first hop",
+            optional=True,
+        ),
+        *(
+            text(copy, f"{name} of the first put, or its class of names", optional=True)
+            for name, copy in FIRST_NAMES.items()
+        ),
     ),
     skipped_by=(c.SNAPSHOT_ID,),
 )

@@ -57,6 +57,7 @@ _TYPES: Final[dict[str, DataType]] = {
         DateType(),
         BinaryType(),
         ArrayType(StringType()),
+        ArrayType(LongType()),
         MapType(StringType(), LongType()),
         MapType(StringType(), StringType()),
     )

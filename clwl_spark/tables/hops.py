@@ -52,6 +52,11 @@ ENDING_COLUMNS: Final = {name: x.name for name, x in _ENDING.items()}
 """The columns of `hop_endings`, by the attribute of `paths.model.Ending` that they store."""
 FINAL: Final = tuple(ENDING_COLUMNS.values())[:5]
 """The columns that `hops` repeats from the worst ending of a row; null if it has no ending."""
+RENAMED: Final = {
+    c.OBJECT_NAME: (c.OBJECT_NAME, c.DEST_OBJECT, ENDING_COLUMNS["object"]),
+    c.OBJECT_QMGR: (c.OBJECT_QMGR, c.DEST_QMGR, ENDING_COLUMNS["object"], ENDING_COLUMNS["qmgr"]),
+}
+"""For each name of a first put, the columns of its results that can repeat it."""
 
 HOP_ENDINGS: Final = Table(
     "hop_endings",

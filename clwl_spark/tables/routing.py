@@ -122,7 +122,48 @@ ROUTE_SOURCE: Final = text(
     "null = simulated",
     optional=True,
 )
-OUTCOMES: Final = replace(OUTCOME_RESULTS, columns=(*OUTCOME_RESULTS.columns, ROUTE_SOURCE))
+FIRST_HOPS: Final = replace(OUTCOME_RESULTS, columns=(*OUTCOME_RESULTS.columns, ROUTE_SOURCE))
+"""The columns of `outcomes` that describe a message's first hop."""
+OPTIONS: Final = (c.BIND, c.PERSISTENT, c.MSG_LENGTH, c.APPLICATION)
+"""The columns of `messages` that `outcomes` repeats, so that a count needs no join."""
+OUTCOMES: Final = replace(
+    FIRST_HOPS,
+    columns=(
+        *FIRST_HOPS.columns,
+        Column(
+            c.PATH_ID,
+            "bigint",
+            "The message's path (paths), which has the hops of all its copies; null = routed "
+            "with --hops 0",
+            optional=True,
+        ),
+        Column(
+            c.COPY_NUMBER,
+            "int",
+            "0, or from 1 for the further copies of a publication. Each put has one row with 0",
+            optional=True,
+        ),
+        Column(
+            c.AT_SEQS,
+            "array<bigint>",
+            "The at_seq of each later hop, in the order of paths.arrival; null = none, or "
+            "copy_number is not 0",
+            optional=True,
+        ),
+        Column(
+            c.PLAN_IDS,
+            "array<bigint>",
+            "The plan_id of each of those hops, if the put was routed with a class of names; "
+            "null = as in paths",
+            optional=True,
+        ),
+        text(c.BIND, "The put's bind option, with the default applied", optional=True),
+        *(
+            Column(column.name, column.type, "As in messages", optional=True)
+            for column in MESSAGES.only_columns(*OPTIONS[1:])
+        ),
+    ),
+)
 REJECTED_MESSAGES: Final = Table(
     "rejected_messages",
     f"{FOR_ANALYSTS} One row per message that was rejected instead of routed",

@@ -10,11 +10,17 @@ import pytest
 from clwl_spark.lakehouse.route import output
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA
 from clwl_spark.routing.results.output import GROUP, ROUTED_COLUMNS, ResultReader
-from clwl_spark.routing.transport.blocks import to_ipc
+from clwl_spark.routing.transport.blocks import FOR_OUTCOMES, to_ipc
 from clwl_spark.tables import OUTCOMES
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 IDS = [b"a", None, b"c"]
+OPTIONS = {
+    "bind": pa.array(["AS_Q_DEF", "ON_OPEN", "NOT_FIXED"]),
+    "persistent": pa.array([True, None, False]),
+    "msg_length": pa.array([None, 5, 6], pa.int32()),
+    "application": pa.array(["x", "y", None]),
+}
 # Answer 1 is never used, and the last message is a publication with two copies.
 OUTCOMES_OF_BLOCK = [(1, 2, "S1"), (0, 0, "S2"), (2, 2, "S2"), (2, 0, "S2")]
 
@@ -36,17 +42,21 @@ def block(qmgr, with_snapshots):
     if with_snapshots:
         data["snapshot_id"] = pa.array(snapshots).dictionary_encode()
     answers = pa.Table.from_pylist([answer(qmgr, x) for x in range(3)], ANSWER_SCHEMA)
-    tables = {"data": pa.table(data), "answers": answers, "payload": pa.table({"message_id": IDS})}
+    payload = {"message_id": IDS} | {FOR_OUTCOMES[x]: y for x, y in OPTIONS.items()}
+    tables = {"data": pa.table(data), "answers": answers, "payload": pa.table(payload)}
     return {name: to_ipc(x) for name, x in tables.items()}
 
 
 def expected(qmgr, with_snapshots):
-    for row, code, snapshot in OUTCOMES_OF_BLOCK:
+    for (row, code, snapshot), copy in zip(OUTCOMES_OF_BLOCK, (0, 0, 0, 1), strict=True):
         yield answer(qmgr, code) | {
             "put_seq": row,
             "message_id": IDS[row],
             "put_time": EPOCH + timedelta(microseconds=row),
             "out_of_order": row == 0,
+            "copy_number": copy,
+            **dict.fromkeys(("path_id", "at_seqs", "plan_ids")),
+            **{name: values[row].as_py() for name, values in OPTIONS.items()},
             "snapshot_id": snapshot if with_snapshots else "S1",
         }
 

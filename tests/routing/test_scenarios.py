@@ -33,7 +33,7 @@ from clwl_spark.routing.results.output import (
     ResultReader,
     RoutedBlock,
 )
-from clwl_spark.routing.transport.blocks import KIND_FACTS, KIND_MESSAGES, pack_blocks
+from clwl_spark.routing.transport.blocks import FOR_OUTCOMES, KIND_FACTS, KIND_MESSAGES, pack_blocks
 from clwl_spark.snapshots.catalog import SnapshotRef
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.snapshots.views import read_topology
@@ -63,7 +63,9 @@ class Scenarios:
         made = Planner(topology, RuleSet(), lambda x: x.localCheckpoint()).plan(requests)
         found = build_facts_from_frames(made.plans, made.candidates, topology)
         self.facts = {row["qmgr"]: row["facts"] for row in found.collect()}
-        self.blocks = select_block_columns(messages, self.refs).toArrow()
+        options = {copy: messages[name] for name, copy in FOR_OUTCOMES.items()}
+        carrying = messages.withColumns(options)
+        self.blocks = select_block_columns(carrying, self.refs, carried=[*options]).toArrow()
 
     def put(self, at: int) -> list[dict[str, Any]]:
         return [row | {"put_time": row["put_time"] + at * DAY} for row in self.all[at].messages]

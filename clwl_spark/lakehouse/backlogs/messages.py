@@ -40,7 +40,6 @@ from clwl_spark.spark.frames import (
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, MESSAGES, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import OPTIONS
 from clwl_spark.tables.counts import PATH_ID, STEP
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.hops import (
@@ -53,6 +52,7 @@ from clwl_spark.tables.hops import (
     HOP,
     READER_STATE,
 )
+from clwl_spark.tables.routing import OPTIONS
 
 _Stage = Callable[[Batches], Iterator[pa.RecordBatch]]
 

@@ -38,13 +38,13 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     HELD_MESSAGES,
     HELD_PATH_ID,
-    OPTIONS,
     PART,
     PREDICTED_PATH_ID,
     Part,
 )
 from clwl_spark.tables.counts import PATH_ID
 from clwl_spark.tables.hops import SUBSCRIPTION
+from clwl_spark.tables.routing import OPTIONS
 
 SLICE: Final = "slice"
 PATH_ROWS: Final = "path_rows"

@@ -19,8 +19,9 @@ from numpy.typing import NDArray
 
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import FIRST_NAMES, MESSAGE_KEY, OPTIONS
+from clwl_spark.tables.backlogs import FIRST_NAMES, MESSAGE_KEY
 from clwl_spark.tables.counts import PATH_ID
+from clwl_spark.tables.routing import OPTIONS
 
 PUT: Final = "put_key"
 """The hash that a message's hops have in common with its row of `messages`."""

@@ -29,7 +29,6 @@ from clwl_spark.lakehouse.store.marks import read_mark
 from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
-from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.spark.frames import has_row, is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, PATH_COUNTS
@@ -50,7 +49,7 @@ from clwl_spark.tables.backlogs import (
     Part,
 )
 from clwl_spark.tables.counts import BUCKET, PATH_ID, PUT_DATE, STEP, TOTALS, WEIGHT
-from clwl_spark.tables.hops import AT_SEQ, CLASS_ID, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.hops import AT_SEQ, CLASS_ID, FIRST_PLAN_ID, HOP, RENAMED
 
 _KEY: Final = "held_key"
 _OTHER_RUN: Final = "other_run"

@@ -18,14 +18,12 @@ from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Bind, Disposition, ObjectType
 from clwl_spark.routing.paths.model import HARMFUL
-from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.routing.transport.blocks import NAMES
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, PATHS, ROUTE_PLANS, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import OPTIONS
 from clwl_spark.tables.counts import (
     BUCKET,
     BYTES,
@@ -43,7 +41,8 @@ from clwl_spark.tables.counts import (
     WEIGHT,
 )
 from clwl_spark.tables.days import date_sql, round_down_sql
-from clwl_spark.tables.hops import CLASS_ID, DISPOSITION, FIRST_PLAN_ID, HAPPENS, HOP
+from clwl_spark.tables.hops import CLASS_ID, DISPOSITION, FIRST_PLAN_ID, HAPPENS, HOP, RENAMED
+from clwl_spark.tables.routing import FIRST_HOPS, OPTIONS
 
 _MESSAGE: Final = "message_key"
 _PUT: Final = "put_key"
@@ -162,7 +161,7 @@ def _message_rows(lake: Lake, times: TimeRanges) -> DataFrame:
 
     # Puts without an ID can share a key. Plans and runs tell most of them apart.
     hops = read(HOPS).withColumn(_MESSAGE, F.xxhash64(_PUT, FIRST_PLAN_ID, c.RUN_ID))
-    outcomes = read(OUTCOMES).withColumn(_MESSAGE, F.xxhash64(_PUT, c.PLAN_ID, c.RUN_ID))
+    outcomes = read(FIRST_HOPS).withColumn(_MESSAGE, F.xxhash64(_PUT, c.PLAN_ID, c.RUN_ID))
     outcomes = outcomes.withColumn(HOP, F.lit(OUTCOME_HOP))
     options = read(MESSAGES).groupBy(_PUT).agg(*(F.max(name).alias(name) for name in OPTIONS))
 

@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.store.marks import (
     read_mark,
     write_mark,
 )
-from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import releasing
@@ -41,7 +41,7 @@ from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.tables.timestamps import FIRST
 
 COUNT_TABLES: Final = (PATHS, PATH_COUNTS, COUNT_MARKS)
-_WATCHED: Final = (OUTCOMES, HOPS, PATHS, PATH_COUNTS)
+_WATCHED: Final = (OUTCOMES, HOPS, PATH_COUNTS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,10 +100,6 @@ class CountUpdate:
             after = versions[table]
             if after.table_id != before.table_id or after.number != before.number + own_commits:
                 return False
-        # If all counts are out of date, `paths` may have been edited too, so it is emptied.
-        if self.last.versions and self.outdated == ALWAYS:
-            lake.delete_period(PATHS.name, None)
-            versions |= current_versions(lake, [PATHS])
 
         counts = lake.arrow_schema(PATH_COUNTS.name).empty_table()
         if rows:
@@ -129,7 +125,7 @@ class CountUpdate:
         """
         lake = self.lake
         # Each table got at most one commit from here, so a further one is another writer's.
-        written = current_versions(lake, (PATHS, PATH_COUNTS))
+        written = current_versions(lake, [PATH_COUNTS])
         if any(version.number > versions[table].number + 1 for table, version in written.items()):
             return False
         # The times that were out of date before stay pending, unless they have just been replaced.

@@ -1,6 +1,6 @@
 """The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
 
-The order is plans, endings, outcomes, rejected messages, hops, counts, saved states,
+The order is plans, endings, paths, outcomes, rejected messages, hops, counts, saved states,
 balancing history, routing state, and last the run's row. Every write is idempotent, so a batch that
 is killed anywhere is routed and committed again.
 
@@ -40,8 +40,9 @@ from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.routing.links.transitions import WalkPlan
-from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS
+from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS, SEQUENCES
 from clwl_spark.routing.results.output import TIMES, parse_statistics
+from clwl_spark.routing.results.paths import WalkPaths
 from clwl_spark.routing.state import NO_PUT_SEQ, read_state_position
 from clwl_spark.rows import Row, only_keys
 from clwl_spark.spark.conf import tuned_for, with_settings
@@ -50,6 +51,7 @@ from clwl_spark.tables import (
     HOP_ENDINGS,
     HOPS,
     OUTCOMES,
+    PATHS,
     REJECTED_MESSAGES,
     ROUTER_MEMORY,
     SAVED_STATES,
@@ -75,8 +77,9 @@ class RoutedBatch(Protocol):
     def members(self) -> DataFrame | None:
         """Return the puts that shared the plan of a name pattern, such as AMQ.*; None if none."""
 
-    def endings(self) -> Sequence[Row]:
-        """Return the rows of `hop_endings` that the batch's hops refer to."""
+    @property
+    def statistics(self) -> Sequence[str]:
+        """The counts of each routed block, as JSON."""
 
     @property
     def walk(self) -> WalkPlan | None:
@@ -135,19 +138,11 @@ def write_batch(
     walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
     lake.check_writable([table.name for table in walk_tables])
 
+    _write_references(lake, batch)
     counted = None
-    later_ids: list[int] = []
     if batch.walk is not None and batch.summary.outcomes:
         counter = PathCounter(batch.walk.legs, run.run_id, lake_zone(lake))
         counted = counter.combine(batch.counted(counter))
-        # A successful local delivery needs no plan.
-        fails_or_sends_on = (pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL)
-        later_hops = counted[0].filter((pc.field(HOP) > 1) & fails_or_sends_on)
-        later_ids = later_hops[c.PLAN_ID].unique().to_pylist()
-
-    # First store what the results refer to.
-    _write_plans(lake, batch, later_ids)
-    write_endings(lake, batch.endings())
     store_counts = _prepare_counts(lake, run, counted)
 
     tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
@@ -160,6 +155,33 @@ def write_batch(
 
     run = _write_state(lake, run, batch, is_repeated=may_grow)
     return run, batch.summary
+
+
+def _write_references(lake: Lake, batch: RoutedBatch) -> None:
+    """Store the plans, endings and paths that a batch's outcomes refer to, unless they exist."""
+    if batch.walk is None or not batch.summary.outcomes:
+        _write_plans(lake, batch, later_ids=[])
+        return
+
+    ending_ids: set[int] = set()
+    sequences: set[str] = set()
+    for block in map(parse_statistics, batch.statistics):
+        ending_ids.update(block.get(ENDINGS, ()))
+        sequences.update(block.get(SEQUENCES, ()))
+    paths = WalkPaths(batch.walk.legs).rows(map(bytes.fromhex, sequences))
+
+    # A successful local delivery needs no plan.
+    fails_or_sends_on = (pc.field(c.REASON) != 0) | ~pc.field(c.IS_LOCAL)
+    later_hops = paths.filter((pc.field(HOP) > 1) & fails_or_sends_on)
+    _write_plans(lake, batch, later_hops[c.PLAN_ID].unique().to_pylist())
+    write_endings(lake, [row for row in batch.walk.endings if row[ENDING_ID] in ending_ids])
+
+    # A path belongs to one snapshot, so only the IDs of these snapshots are read.
+    snapshots = paths[c.SNAPSHOT_ID].unique().to_pylist()
+    stored = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[c.PATH_ID])
+    is_stored = pc.is_in(paths[c.PATH_ID], stored[c.PATH_ID].combine_chunks())
+    lake.append(PATHS.name, paths.filter(pc.invert(is_stored)))
+    lake.backend.compact_small_files(PATHS.name)
 
 
 def _write_plans(lake: Lake, batch: RoutedBatch, later_ids: Sequence[int]) -> None:
@@ -214,22 +236,12 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
     lake.replace(table, added, ENDING_ID, new_ids)
 
 
-def used_endings(walk: WalkPlan | None, statistics_of_blocks: Iterable[str]) -> list[Row]:
-    """Return the walk's rows of `hop_endings` that the blocks' statistics list as used."""
-    if walk is None:
-        return []
-    used_ids: set[int] = set()
-    for statistics in statistics_of_blocks:
-        used_ids.update(parse_statistics(statistics).get(ENDINGS, ()))
-    return [ending for ending in walk.endings if ending[ENDING_ID] in used_ids]
-
-
 def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:
     """Repair the tables named in `lost`, which have lost the rows of a finished batch.
 
     `batch` has that batch's results, which the caller has routed again.
     """
-    _write_plans(lake, batch, later_ids=[])
+    _write_references(lake, batch)
     for table in _RESULTS:
         if table not in lost:
             continue

@@ -1,7 +1,7 @@
 """Write outcomes and hops to Parquet files with Arrow, in the order of their messages' splits.
 
-Most columns of an outcome repeat a lot, so they are written as dictionaries. Only message_id,
-put_seq and put_time are read again from the messages.
+Most columns of an outcome repeat a lot, so they are written as dictionaries. Only a put's
+key, time and options are read again from the messages.
 
 Results arrive encoded in blocks, which a `ResultReader` unpacks into rows. `indexed` always names
 the columns for which Delta keeps statistics.
@@ -22,9 +22,17 @@ from numpy.typing import NDArray
 
 from clwl_spark.lakehouse.runs.intake.by_arrow import Split, read_split
 from clwl_spark.lakehouse.store.commits import DataFile
+from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA
 from clwl_spark.routing.results.hop_rows import PER_HOP
-from clwl_spark.routing.results.output import ANSWER, ANSWERS, DATA, ROUTED_COLUMNS, ResultReader
+from clwl_spark.routing.results.output import (
+    ANSWER,
+    ANSWERS,
+    DATA,
+    ROUTED_COLUMNS,
+    ResultReader,
+    without_path,
+)
 from clwl_spark.routing.transport.blocks import (
     BLOCK_ROWS,
     GATHERED_ROWS,
@@ -39,11 +47,12 @@ from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import HOP
+from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import format_timestamp
 
 NAME: Final = "name"
 ROW_GROUP: Final = 1_000_000
-_OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME))
+_OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, *OPTIONS))
 PARQUET_SETTINGS: Final = {
     "parquet.size.statistics.enabled": "false",
     **{f"parquet.enable.dictionary#{name}": "false" for name in PER_HOP},
@@ -241,6 +250,8 @@ def _split_outcomes(split: Split, part: SplitAnswers) -> Iterator[pa.Table]:
         messages = batch if is_every_row else batch.take(pa.array(rows))
         codes = pa.array(part.code[low:high])
         columns = {name: messages[name] for name in _OF_MESSAGES.names}
+        columns[c.BIND] = columns[c.BIND].fill_null(Bind.AS_Q_DEF.value)
+        columns |= without_path(rows)
         columns |= {name: column.take(codes) for name, column in answers.items()}
         columns[c.OUT_OF_ORDER] = pa.array(part.late[low:high])
         # If several snapshots share an answer, each message's own replaces the one that it names.

@@ -135,8 +135,10 @@ def indexed_columns(actual: Mapping[str, str], table: Table) -> list[str]:
     configured = tuple(actual.get(_STATISTICS_COLUMNS, "").split(","))
     if configured == table.skipped_by:
         return list(table.skipped_by)
-    # Delta keeps no minimum or maximum of a binary column.
-    return [column.name for column in table.columns if column.type != "binary"]
+    # Delta keeps no minimum or maximum of a binary column or an array.
+    return [
+        column.name for column in table.columns if not column.type.startswith(("binary", "array"))
+    ]
 
 
 def _check_property(column: Column) -> str:

@@ -49,7 +49,6 @@ from clwl_spark.lakehouse.validate.reconcile import Accounts
 from clwl_spark.lakehouse.validate.replanned import IS_TURN, ReplannedHops, lacks_stored_plan
 from clwl_spark.lakehouse.validate.views import ORDERED_WORDS, blank_if_null, count_ordered_messages
 from clwl_spark.mq.vocabulary import DEFAULT_WEIGHT, RouteSource, Via
-from clwl_spark.routing.plans.classes import RENAMED
 from clwl_spark.rows import json_list
 from clwl_spark.snapshots.table_source import TableSource, column_tuples
 from clwl_spark.snapshots.views import with_clwlmruc
@@ -71,7 +70,7 @@ from clwl_spark.tables import (
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, PATH_ID, STEP_NAMES, WEIGHT
 from clwl_spark.tables.days import date_sql, round_down_sql
-from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP
+from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP, RENAMED
 from clwl_spark.tables.portable import nullif
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros

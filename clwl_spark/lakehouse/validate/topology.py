@@ -33,11 +33,11 @@ from clwl_spark.routing.router import Snapshots
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint, releasing
-from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES
+from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR
 from clwl_spark.tables.require import check_column_types
-from clwl_spark.tables.routing import OUTCOME_RESULTS
+from clwl_spark.tables.routing import FIRST_HOPS, OUTCOME_RESULTS
 
 _STATE_HANDLES: Final = 'Add a column `bind` or `open_id`, or pass null_open_id="own" or "shared"'
 _RECORD_ROUTES: Final = "If MQ has recorded their routes, add the column `recorded_route`"
@@ -176,7 +176,7 @@ def _typed_results(rows: object) -> DataFrame:
 
     # The gates read these rows as a lake's tables, which have more columns than routing returns.
     # A column with such a name is the user's. It is kept, since it can distinguish two tied puts.
-    lake_columns = {*OUTCOMES.names, *HOPS.names} if has_hops else set(OUTCOMES.names)
+    lake_columns = {*FIRST_HOPS.names, *HOPS.names} if has_hops else set(FIRST_HOPS.names)
     reserved = lake_columns - types.keys()
     names = [f"_own_{name}" if name.lower() in reserved else name for name in rows.columns]
 

@@ -30,7 +30,7 @@ from clwl_spark.rows import only_keys, pick
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.user_frames import Frame, quoted_column
 from clwl_spark.spark.user_values import arrow_from_pandas, spark_type_name, timestamp_examples
-from clwl_spark.tables import HOP_RESULTS, MESSAGES, OUTCOMES
+from clwl_spark.tables import HOP_RESULTS, MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema, to_arrow_schema
 from clwl_spark.tables.normalize import spellings
@@ -52,12 +52,13 @@ from clwl_spark.tables.puts.mapping import (
 )
 from clwl_spark.tables.puts.values import NULL_WORDS, is_mqi_name
 from clwl_spark.tables.require import wrong_columns
+from clwl_spark.tables.routing import FIRST_HOPS
 from clwl_spark.tables.timestamps import LAST
 
 _COLUMN_TYPES: Final = {column.name: column.type for column in MESSAGES.columns}
 _MAPPABLE: Final = (*dict.fromkeys((*MESSAGES.names, *COLUMNS)),)
 _OUR_NAMES: Final = frozenset(
-    (*MESSAGES.names, spellings.OPERATION, *OUTCOMES.names, *HOP_RESULTS.names, c.ERROR)
+    (*MESSAGES.names, spellings.OPERATION, *FIRST_HOPS.names, *HOP_RESULTS.names, c.ERROR)
 )
 _SAMPLE_ROWS: Final = 1_000
 _CALL_LENGTH: Final = 24

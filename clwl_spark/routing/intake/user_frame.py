@@ -15,12 +15,12 @@ from clwl_spark.errors import InputError
 from clwl_spark.routing.intake.messages import HAS_VALID_TEXT
 from clwl_spark.routing.intake.numbering import sort_key
 from clwl_spark.spark.user_frames import quoted_column
-from clwl_spark.tables import MESSAGES, OUTCOMES, Table
+from clwl_spark.tables import MESSAGES, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.normalize import spellings
 from clwl_spark.tables.normalize.by_spark import normalize
 from clwl_spark.tables.require import cast_to_table, message_columns
-from clwl_spark.tables.routing import ANNOTATIONS
+from clwl_spark.tables.routing import ANNOTATIONS, FIRST_HOPS
 
 TEXT_COLUMNS: Final = frozenset((*spellings.NAMES, *spellings.OPTIONS))
 """The columns with names and options, which may need normalization."""
@@ -28,7 +28,7 @@ PASSED: Final = "passed_"
 """The prefix of columns that routing carries without reading them."""
 POSSIBLE_CALL: Final = "clwl_possible_call"
 """Stands for `operation`, but is not returned, so that a stream keeps the schema of its sink."""
-_REPLACED: Final = frozenset(MESSAGES.names) & frozenset(OUTCOMES.names)
+_REPLACED: Final = frozenset(MESSAGES.names) & frozenset(FIRST_HOPS.names)
 """Input columns that the results have too, with the contract's types and defaults."""
 
 

@@ -45,7 +45,7 @@ from clwl_spark.spark.materialize import persisted
 from clwl_spark.tables import ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
-from clwl_spark.tables.hops import ENDING_COLUMNS
+from clwl_spark.tables.hops import RENAMED
 
 FEW_NAMES: Final = 100
 """Up to this many puts with one placeholder are planned by name. That costs next to nothing, and
@@ -65,11 +65,6 @@ MEMBER_SCHEMA: Final = pa.schema(
     [(c.PLAN_ID, pa.int64()), (CLASS_ID, pa.int64()), *((name, pa.string()) for name in NAMES)]
 )
 """A put that was routed with the plan of its class."""
-RENAMED: Final = {
-    c.OBJECT_NAME: (c.OBJECT_NAME, c.DEST_OBJECT, ENDING_COLUMNS["object"]),
-    c.OBJECT_QMGR: (c.OBJECT_QMGR, c.DEST_QMGR, ENDING_COLUMNS["object"], ENDING_COLUMNS["qmgr"]),
-}
-"""For each name of a first put, the columns of its results that can repeat it."""
 
 _MAY_BE_PLACEHOLDER: Final = {c.RESOLVED_OBJECT, c.RESOLVED_QMGR, c.FAILED_OBJECT, c.DEST_OBJECT}
 """The columns of a class's plan and candidates that can repeat one of its NAMES."""

@@ -1,6 +1,6 @@
 """Turn the integers of a walk into rows of `hops` and `outcomes`, in any number of tasks."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -26,6 +26,8 @@ CUT_OFF: Final = "cut_off"
 """In a walked block's statistics, the number of paths that the hop limit ended."""
 ENDINGS: Final = "endings"
 """In a walked block's statistics, the IDs of its endings that no earlier block of its task had."""
+SEQUENCES: Final = "sequences"
+"""The same for its messages' sequences of codes, in hexadecimal."""
 PER_HOP: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, hop_columns.AT_SEQ)
 """The columns of `hops` that differ between the messages on one leg."""
 HOP_ANSWERS: Final = (
@@ -35,7 +37,8 @@ HOP_ANSWERS: Final = (
 )
 """The columns that those messages share, in the results of `cw.route`."""
 STORED_ANSWERS: Final = tuple(name for name in HOPS.names if name not in (*PER_HOP, c.RUN_ID))
-"""The same in a lake's table."""
+"""The same in a lake."""
+_CODE_BYTES: Final = np.dtype(np.int32).itemsize
 
 
 class CodedRows(NamedTuple):
@@ -65,6 +68,18 @@ class WalkedPaths(NamedTuple):
     codes: list[bytes]
     path: NDArray[np.intp]
     messages: pa.Table
+
+
+class SequenceTraits(NamedTuple):
+    """What the messages with the same sequence of codes share, for each of some sequences.
+
+    Attributes:
+        columns: their path_id, bind and persistent.
+        order: one sequence after another, the positions of its codes in the order of `paths`.
+    """
+
+    columns: pa.Table
+    order: NDArray[np.int64]
 
 
 class WalkedBlock:
@@ -102,6 +117,55 @@ class WalkedBlock:
         messages = self._message_columns(row)
         messages[c.OUT_OF_ORDER] = self._per_step(c.OUT_OF_ORDER)[self._is_first]
         return CodedRows(answers.select(ANSWER_SCHEMA.names), answer_index, pa.table(messages))
+
+    def stored_outcomes(self, traits_of: Callable[[list[bytes]], SequenceTraits]) -> CodedRows:
+        """Return the first hops with all that a lake's `outcomes` has, apart from run_id."""
+        step_counts = self._messages[STEPS].to_numpy()
+        sequences, sequence_of_message = distinct_sequences(self._code, step_counts)
+        traits = traits_of(sequences)
+        message = np.repeat(np.arange(len(step_counts)), step_counts)
+        position = positions_in_groups(step_counts)
+        of_outcome = message[self._is_first]
+        copy_number = position[self._is_first]
+
+        # Sort each message's later steps as their rows are sorted in `paths`.
+        is_later = ~self._is_first
+        sequence_starts = np.cumsum([0, *map(len, sequences)]) // _CODE_BYTES
+        place_in_order = (
+            sequence_starts[sequence_of_message[message[is_later]]] + position[is_later]
+        )
+        later_steps = np.flatnonzero(is_later) - position[is_later] + traits.order[place_in_order]
+        later_counts = np.bincount(message[is_later], minlength=len(step_counts))
+        list_lengths = np.where(copy_number == 0, later_counts[of_outcome], 0)
+
+        first_hops = self.outcomes()
+        messages = columns_of(first_hops.messages)
+        at_seqs = self._steps[hop_columns.AT_SEQ].to_numpy()[later_steps]
+        messages[c.AT_SEQS] = _as_lists(at_seqs, list_lengths)
+        messages[c.PLAN_IDS] = self._own_plans(first_hops, later_steps, list_lengths)
+        row = self._row[self._is_first]
+        messages |= {name: self._payload[copy].take(row) for name, copy in FOR_COUNTS.items()}
+
+        # The other columns depend only on a message's sequence and copy, so they join its answer.
+        sequence = sequence_of_message[of_outcome]
+        copy_of_sequence = sequence_starts[sequence] + copy_number
+        codes, _ = pd.factorize(copy_of_sequence * len(first_hops.answers) + first_hops.codes)
+        example = _one_row_each(codes, np.arange(len(codes), dtype=np.int32))
+        answers = columns_of(first_hops.answers.take(first_hops.codes[example]))
+        answers |= columns_of(traits.columns.take(sequence[example]))
+        answers[c.COPY_NUMBER] = pa.array(copy_number[example], pa.int32())
+        return CodedRows(pa.table(answers), codes, pa.table(messages))
+
+    def _own_plans(
+        self, first_hops: CodedRows, later_steps: NDArray[np.int64], lengths: NDArray[np.int64]
+    ) -> pa.Array:
+        """Return the `plan_ids` of each outcome, which has so many of the `later_steps`."""
+        if not self._has_classes:
+            return pa.nulls(len(lengths), pa.list_(pa.int64()))
+        answer_index, answers = self._hop_answers((c.PLAN_ID, CLASS_ID))
+        plan_ids = answers[c.PLAN_ID].to_numpy()[answer_index[later_steps]]
+        is_member = first_hops.answers[CLASS_ID].is_valid().to_numpy()[first_hops.codes]
+        return _as_lists(plan_ids[np.repeat(is_member, lengths)], lengths * is_member)
 
     def hops(self, passed: Sequence[str] = (), shared: Sequence[str] = HOP_ANSWERS) -> CodedRows:
         """Return all hops.
@@ -146,20 +210,8 @@ class WalkedBlock:
 
     def paths(self) -> WalkedPaths:
         """Group the messages by their sequence of steps."""
-        starts = np.flatnonzero(np.diff(self._row, prepend=-1))
-        ends = np.append(starts[1:], len(self._row))
-
-        # A code implies its hop, so the sum of their hashes identifies a sequence of codes.
-        code_count = CODES_PER_LEG * self._legs.num_rows
-        hash_by_code = pd.util.hash_array(np.arange(1, code_count + 1))
-        path, _ = pd.factorize(np.add.reduceat(hash_by_code[self._code], starts))
-        examples = _one_row_each(path, np.arange(len(path), dtype=np.int32))
-        codes = [
-            self._code[starts[message] : ends[message]].astype(np.int32).tobytes()
-            for message in examples
-        ]
-
-        row = self._row[starts]
+        codes, path = distinct_sequences(self._code, self._messages[STEPS].to_numpy())
+        row = self._messages[ROW]
         messages = {
             c.PUT_TIME: self._keys[c.PUT_TIME].take(row),
             c.OUT_OF_ORDER: self._messages[c.OUT_OF_ORDER],
@@ -176,6 +228,31 @@ class WalkedBlock:
             c.MESSAGE_ID: self._payload[c.MESSAGE_ID].take(row),
             c.PUT_TIME: self._keys[c.PUT_TIME].take(row).cast(pa.timestamp("us", "UTC")),
         }
+
+
+def distinct_sequences(
+    code: NDArray[np.int32], step_counts: NDArray[np.int32]
+) -> tuple[list[bytes], NDArray[np.intp]]:
+    """Return the distinct sequences of some messages' codes, and each message's index into them."""
+    ends = np.cumsum(step_counts)
+    starts = ends - step_counts
+    # With its position in each code's hash, the sum of the hashes identifies a sequence.
+    hashes = pd.util.hash_array((positions_in_groups(step_counts) + 1) << 32 | code)
+    index, _ = pd.factorize(np.add.reduceat(hashes, starts))
+    examples = _one_row_each(index, np.arange(len(index), dtype=np.int32))
+    return [code[starts[message] : ends[message]].tobytes() for message in examples], index
+
+
+def positions_in_groups(sizes: NDArray[np.integer[Any]]) -> NDArray[np.int64]:
+    """Number the items of consecutive groups from 0. The sizes (2, 3) give (0, 1, 0, 1, 2)."""
+    starts = np.cumsum(sizes, dtype=np.int64) - sizes
+    return np.arange(sizes.sum(), dtype=np.int64) - np.repeat(starts, sizes)
+
+
+def _as_lists(values: NDArray[np.int64], lengths: NDArray[np.int64]) -> pa.Array:
+    """Cut values into lists of some lengths. An empty list is null."""
+    offsets = pa.array(np.append(0, np.cumsum(lengths)), pa.int32())
+    return pa.ListArray.from_arrays(offsets, values, mask=pa.array(lengths == 0))
 
 
 def legs_of(legs: pa.Table, codes: NDArray[Any]) -> pa.Table:

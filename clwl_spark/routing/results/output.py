@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 from pyspark.sql.types import ArrayType, StringType, StructField, StructType
 
 from clwl_spark.errors import EngineError, InputError
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.bucket_plans import SnapshotSchedule
 from clwl_spark.routing.plans.classes import class_members
@@ -23,9 +24,13 @@ from clwl_spark.routing.results.hop_rows import (
     STORED_ANSWERS,
     CodedRows,
     WalkedBlock,
+    positions_in_groups,
 )
+from clwl_spark.routing.results.paths import WalkPaths
 from clwl_spark.routing.transport.blocks import (
     CLASS_ID,
+    FOR_COUNTS,
+    FOR_OUTCOMES,
     KIND,
     KIND_REJECTS,
     MESSAGES,
@@ -201,6 +206,8 @@ _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, c.OUT_OF_ORDER)
 ROUTED_COLUMNS: Final = [name for name in OUTCOMES.names if name != c.RUN_ID]
 _HOP_COLUMNS: Final = [name for name in HOPS.names if name != c.RUN_ID]
+_ERROR_FIELD: Final = StructField(c.ERROR, StringType())
+_OF_WALK: Final = (c.PATH_ID, c.AT_SEQS, c.PLAN_IDS)
 GROUP: Final = "grouped"
 """The column with the list of the messages that share an answer."""
 
@@ -215,23 +222,33 @@ class ResultReader:
     @property
     def grouped_schema(self) -> StructType:
         """The schema of the rows that `grouped` yields."""
-        schema = results_schema((), has_hops=self.has_hops)
-        if not self.has_hops:
-            return schema
-        answers = from_arrow_schema(HOPS.arrow(STORED_ANSWERS))
-        return StructType([*answers, schema[GROUP], schema[c.ERROR]])
+        table = HOPS if self.has_hops else OUTCOMES
+        answers, per_message = self._grouped_names
+        message = from_arrow_schema(table.arrow(per_message))
+        group = StructField(GROUP, ArrayType(message))
+        return StructType([*from_arrow_schema(table.arrow(answers)), group, _ERROR_FIELD])
+
+    @property
+    def _grouped_names(self) -> tuple[Sequence[str], Sequence[str]]:
+        """The columns that the messages of a group share, and those that each has for itself."""
+        if self.has_hops:
+            return STORED_ANSWERS, PER_HOP
+        if self.legs is None:
+            per_message = (*_PER_MESSAGE, *FOR_OUTCOMES, c.COPY_NUMBER, *_OF_WALK)
+        else:
+            per_message = (*_PER_MESSAGE, *FOR_COUNTS, c.AT_SEQS, c.PLAN_IDS)
+        return other_than(ROUTED_COLUMNS, *per_message), per_message
 
     def coded(self, batches: Iterable[pa.RecordBatch]) -> Iterator[CodedRows]:
         """Yield each block's distinct answers and its messages."""
-        for batch in batches:
-            for row in range(batch.num_rows):
-                streams = _BlockStreams.of(batch, row)
-                if self.legs is None:
-                    yield _read_outcome_block(streams, passed=())
-                elif self.has_hops:
-                    yield WalkedBlock(self.legs, *streams).hops(shared=STORED_ANSWERS)
-                else:
-                    yield WalkedBlock(self.legs, *streams).outcomes()
+        paths = WalkPaths(self.legs)
+        for streams in _BlockStreams.all_in(batches):
+            if self.legs is None:
+                yield _stored_first_hops(streams)
+            elif self.has_hops:
+                yield WalkedBlock(self.legs, *streams).hops(shared=STORED_ANSWERS)
+            else:
+                yield WalkedBlock(self.legs, *streams).stored_outcomes(paths.traits)
 
     def rows(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
         """Yield each block as a table with a row per outcome or hop, but without run_id."""
@@ -240,11 +257,13 @@ class ResultReader:
             yield coded.expanded(names)
 
     def grouped(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        """Yield a row of `results_schema` per put and destination, with a list of its messages.
+        """Yield a row of `grouped_schema` per put and destination, with a list of its messages.
 
         The many strings of each then reach the JVM once instead of once per message.
         """
-        for coded in self.coded(batches):
+        shared, per_message = self._grouped_names
+        for answers, codes, messages in self.coded(batches):
+            coded = CodedRows(answers.select(shared), codes, messages.select(per_message))
             yield from _grouped_rows(coded)
 
     def members(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -253,7 +272,8 @@ class ResultReader:
             # These blocks have their answers ready, so their outcomes need not be read.
             tables = (from_ipc(cell.as_buffer()) for batch in batches for cell in batch[ANSWERS])
         else:
-            tables = (coded.answers for coded in self.coded(batches))
+            blocks = (WalkedBlock(self.legs, *streams) for streams in _BlockStreams.all_in(batches))
+            tables = (block.outcomes().answers for block in blocks)
         for answers in tables:
             yield from class_members(answers).to_batches()
 
@@ -269,14 +289,36 @@ class _BlockStreams(NamedTuple):
     def of(cls, blocks: pa.RecordBatch, row: int) -> "_BlockStreams":
         return cls._make(blocks[name][row].as_buffer() for name in (DATA, ANSWERS, PAYLOAD))
 
+    @classmethod
+    def all_in(cls, batches: Iterable[pa.RecordBatch]) -> Iterator["_BlockStreams"]:
+        return (cls.of(batch, row) for batch in batches for row in range(batch.num_rows))
+
+
+def _stored_first_hops(streams: _BlockStreams) -> CodedRows:
+    """Read a block without later hops, whose payload has FOR_OUTCOMES, for a lake's table."""
+    answers, codes, messages = _read_outcome_block(streams, list(FOR_OUTCOMES.values()))
+    messages = messages.rename_columns({copy: name for name, copy in FOR_OUTCOMES.items()})
+    rows = from_ipc(streams.data)[ROW].to_numpy()
+    return CodedRows(answers, codes, pa.table(columns_of(messages) | without_path(rows)))
+
+
+def without_path(rows: NDArray[np.int32]) -> dict[str, pa.Array]:
+    """Return `copy_number` and the null columns of a path, for outcomes without later hops.
+
+    `rows` identifies the message of each. The copies of a publication are adjacent.
+    """
+    message_starts = np.flatnonzero(np.diff(rows, prepend=-1))
+    copy_numbers = positions_in_groups(np.diff(message_starts, append=len(rows)))
+    columns = {field.name: pa.nulls(len(rows), field.type) for field in OUTCOMES.arrow(_OF_WALK)}
+    return columns | {c.COPY_NUMBER: pa.array(copy_numbers, pa.int32())}
+
 
 def results_schema(passed: Sequence[StructField], *, has_hops: bool = False) -> StructType:
     """Return the Spark schema of routing results that each have a list of their messages."""
     answer_schema, message_schema = _result_columns(has_hops=has_hops)
     message = StructType([*from_arrow_schema(message_schema), *passed])
     group = StructField(GROUP, ArrayType(message))
-    error = StructField(c.ERROR, StringType())
-    return StructType([*from_arrow_schema(answer_schema), group, error])
+    return StructType([*from_arrow_schema(answer_schema), group, _ERROR_FIELD])
 
 
 def _result_columns(*, has_hops: bool) -> tuple[pa.Schema, pa.Schema]:

@@ -27,6 +27,7 @@ from clwl_spark.routing.arrow_rows import columns_of, names_in
 from clwl_spark.routing.transport.side_groups import side_key
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.declare import from_arrow_schema
+from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import from_epoch_micros
 
 BUCKET: Final = "bucket"
@@ -62,8 +63,10 @@ NAMES: Final = (c.OBJECT_NAME, c.OBJECT_QMGR)
 """If a batch has classes of names, these and CLASS_ID are among its keys."""
 FOR_WALK: Final = {name: f"walked_{name}" for name in (c.MSG_LENGTH, c.PERSISTENT)}
 """The columns in which these options reach a `StartMap`, if messages have them."""
-FOR_COUNTS: Final = {name: f"counted_{name}" for name in (c.MSG_LENGTH, c.APPLICATION)}
-"""The copies that a lake's walk carries for `path_counts`. They break no ties."""
+FOR_OUTCOMES: Final = {name: f"counted_{name}" for name in OPTIONS}
+"""The copies of its options that a message carries for a lake's `outcomes`. They break no ties."""
+FOR_COUNTS: Final = {name: FOR_OUTCOMES[name] for name in (c.MSG_LENGTH, c.APPLICATION)}
+"""Those that a walk carries. Its first leg has the others."""
 
 START: Final = "start"
 """The key with each message's first node, in a batch that is walked."""

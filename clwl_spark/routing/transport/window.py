@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 
 from clwl_spark.routing.transport.blocks import (
     DOCUMENT,
-    FOR_COUNTS,
+    FOR_OUTCOMES,
     OPENED,
     REPEAT_KEY,
     SPLIT_ROW,
@@ -264,7 +264,7 @@ class Payloads:
         """List the columns that travel with a block's messages, other than IDs and bookkeeping."""
         names = pa.ipc.open_stream(self.spool.payload(block)).schema.names
         for_duplicates = (DOCUMENT, WAS_ROUTED, OPENED, REPEAT_KEY)
-        internal = (c.MESSAGE_ID, SPLIT_ROW, *for_duplicates, *FOR_COUNTS.values())
+        internal = (c.MESSAGE_ID, SPLIT_ROW, *for_duplicates, *FOR_OUTCOMES.values())
         return [name for name in names if name not in internal]
 
     def lookup_message_ids(self, window: Window) -> pa.Array:

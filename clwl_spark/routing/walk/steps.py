@@ -14,7 +14,15 @@ from clwl_spark.errors import InputError
 from clwl_spark.mq.algorithm.walk import CODES_PER_LEG
 from clwl_spark.routing.choice.recent_puts import repeats_block
 from clwl_spark.routing.links.transitions import Transitions
-from clwl_spark.routing.results.hop_rows import CODE, CUT_OFF, ENDINGS, KIND_WALKED, STEPS
+from clwl_spark.routing.results.hop_rows import (
+    CODE,
+    CUT_OFF,
+    ENDINGS,
+    KIND_WALKED,
+    SEQUENCES,
+    STEPS,
+    distinct_sequences,
+)
 from clwl_spark.routing.results.output import RoutedBlock, count_by_reason
 from clwl_spark.routing.transport.blocks import ROW, from_ipc, to_ipc
 from clwl_spark.routing.transport.scratch import Extent, TableFile
@@ -59,7 +67,7 @@ def join_steps(
             else:
                 yield block
 
-        reported_endings = {0}  # 0 stands for no ending.
+        reported: set[int | bytes] = {0}  # 0 stands for no ending.
         for by_kind in by_label.values():
             answered = sum(part.messages for part in by_kind[KIND_STEPS] + by_kind[KIND_REPEATS])
             if [part.messages for part in by_kind[KIND_SORTED]] != [answered]:
@@ -83,7 +91,7 @@ def join_steps(
                 data=to_ipc(messages, compress=compress) + to_ipc(steps, compress=compress),
                 answers=keys,
                 payload=payload,
-                statistics=_statistics(transitions, keys, messages, steps, reported_endings),
+                statistics=_statistics(transitions, keys, messages, steps, reported),
             )
 
 
@@ -99,18 +107,22 @@ def _rejected_repeats(repeats: pa.Table, keys: bytes, payload: bytes) -> RoutedB
 
 
 def _statistics(
-    table: Transitions, keys: bytes, messages: pa.Table, steps: pa.Table, reported: set[int]
+    table: Transitions, keys: bytes, messages: pa.Table, steps: pa.Table, reported: set[int | bytes]
 ) -> str:
+    """Describe a block. `reported` collects the endings and sequences that the task has listed."""
     leg = steps[CODE].to_numpy() // CODES_PER_LEG
     is_first_hop = steps[AT_SEQ].to_numpy() == 0
     is_late = np.repeat(messages[c.OUT_OF_ORDER].to_numpy(), messages[STEPS].to_numpy())
     uses_by_leg = np.bincount(leg, minlength=len(table.ending))
 
     new_endings = set(table.ending[uses_by_leg > 0].tolist()) - reported
-    reported |= new_endings
+    sequences, _ = distinct_sequences(steps[CODE].to_numpy(), messages[STEPS].to_numpy())
+    new_sequences = [sequence for sequence in sequences if sequence not in reported]
+    reported.update(new_endings, new_sequences)
     return json.dumps(
         {
             ENDINGS: sorted(new_endings),
+            SEQUENCES: [sequence.hex() for sequence in new_sequences],
             "outcomes": int(np.count_nonzero(is_first_hop)),
             "out_of_order": int(np.count_nonzero(is_late & is_first_hop)),
             "own_opens": int(pa.ipc.open_stream(keys).schema.metadata[SEPARATE_OPENS]),

@@ -51,6 +51,7 @@ from clwl_spark.tables.hops import (
     HAPPENS,
     HOP,
 )
+from clwl_spark.tables.routing import FIRST_HOPS
 from clwl_spark.tables.timestamps import LAST, format_micros
 
 ORIGIN: Final = "origin"
@@ -60,7 +61,7 @@ HELD_UNTIL: Final = "held_until"
 GONE_AT: Final = "gone_at"
 """When MQ reallocates it from this route."""
 HOP_VIA: Final = "hop_via"
-_ROUTE: Final = other_than(OUTCOMES.names, c.OUT_OF_ORDER, c.RUN_ID)
+_ROUTE: Final = other_than(FIRST_HOPS.names, c.OUT_OF_ORDER, c.RUN_ID)
 _TEXTS: Final = (
     WAIT_END,
     WAIT_CHANNEL,

@@ -25,7 +25,8 @@ from clwl_spark.lakehouse.backlogs.model import (
 from clwl_spark.lakehouse.backlogs.simulation import MessageKind, Messages, simulate, turning_points
 from clwl_spark.lakehouse.backlogs.task_input import HOP_HASH, KEY, OWN_COLUMNS, PUT, read_affected
 from clwl_spark.routing.paths.channels import Link
-from clwl_spark.tables.backlogs import HELD_MESSAGES, OPTIONS
+from clwl_spark.tables.backlogs import HELD_MESSAGES
+from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import LAST
 
 INPUT = pa.schema(

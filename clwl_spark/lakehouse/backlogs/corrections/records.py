@@ -29,8 +29,9 @@ from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import MESSAGES, OBSERVED_ROUTES, QUEUE_MANAGERS, SIGHTINGS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import OPTIONS, RECORDED_AT, RECORDED_RESULTS
+from clwl_spark.tables.backlogs import RECORDED_AT, RECORDED_RESULTS
 from clwl_spark.tables.loading import ORIGIN_QMGR, ORIGIN_TIME, PREVIOUS_QMGR
+from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import DAY, FIRST
 
 RECORD_TABLES: Final = (OBSERVED_ROUTES, SIGHTINGS)

@@ -33,7 +33,6 @@ from clwl_spark.lakehouse.route.commit import (
     Results,
     commit_batch,
     summarize_blocks,
-    used_endings,
     with_put_times,
 )
 from clwl_spark.lakehouse.route.engines.choose import HERE_ROWS
@@ -109,7 +108,7 @@ from clwl_spark.routing.transport.blocks import (
 from clwl_spark.routing.walk.slices import SAMPLED_MESSAGES, Slices
 from clwl_spark.routing.walk.sorter import KIND_RUN, KIND_SORTED
 from clwl_spark.routing.walk.stages import Walk, highest_put_seqs
-from clwl_spark.rows import Row, group_by, only_keys
+from clwl_spark.rows import group_by, only_keys
 from clwl_spark.spark.filesystem.files import copy_into, delete_file
 from clwl_spark.spark.filesystem.locations import absolute, join_path
 from clwl_spark.spark.frames import frame_from_arrow
@@ -248,9 +247,10 @@ class EmbeddedResult:
             return spark.read.parquet(str(file))
         return frame_from_arrow(spark, pq.read_table(file))  # Executors cannot read the file.
 
-    def endings(self) -> Sequence[Row]:
-        """Return the rows of the walk's endings that the batch's messages reached."""
-        return used_endings(self.walk, self.routed.statistics)
+    @property
+    def statistics(self) -> Sequence[str]:
+        """The counts of each routed block, as JSON."""
+        return self.routed.statistics
 
     def counted(self, counter: PathCounter) -> pa.Table:
         """Count the batch's messages by the path that they took."""

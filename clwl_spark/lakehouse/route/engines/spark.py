@@ -31,7 +31,6 @@ from clwl_spark.lakehouse.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.lakehouse.route.commit import (
     Results,
     summarize_blocks,
-    used_endings,
     with_put_times,
     write_batch,
 )
@@ -55,6 +54,7 @@ from clwl_spark.lakehouse.runs.state import (
 from clwl_spark.lakehouse.store.commits import DataFile
 from clwl_spark.lakehouse.store.creation import indexed_columns
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.intake.messages import JSON_OPTIONS, select_block_columns
 from clwl_spark.routing.links.transitions import WalkPlan, bound_routes
@@ -86,6 +86,7 @@ from clwl_spark.routing.state_frames import collect_bound_routes, last_put_seqs
 from clwl_spark.routing.transform import STATISTICS, BucketOptions, binding_rules, route_blocks
 from clwl_spark.routing.transport.blocks import (
     FOR_COUNTS,
+    FOR_OUTCOMES,
     FOR_WALK,
     KIND,
     KIND_REJECTS,
@@ -298,13 +299,15 @@ class _Query:
             self.options.message_exit, rejects_duplicates=self.run.rejects_duplicates
         )
         messages = self.provider.messages()
-        # The walk and its counts read some columns under names of their own.
-        if is_walked:
-            carried = (*carried, *FOR_WALK.values(), *FOR_COUNTS.values())
-            copy_names = (*FOR_WALK.items(), *FOR_COUNTS.items())
-            copies = {copy: F.col(original) for original, copy in copy_names}
-            copies[FOR_COUNTS[c.APPLICATION]] = make_valid_utf8(c.APPLICATION)
-            messages = messages.withColumns(copies)
+        # The walk and the outcomes read some columns under names of their own.
+        options = {
+            c.BIND: F.coalesce(make_valid_utf8(c.BIND), F.lit(Bind.AS_Q_DEF.value)),
+            c.APPLICATION: make_valid_utf8(c.APPLICATION),
+        }
+        copy_names = [*FOR_WALK.items(), *FOR_COUNTS.items()] if is_walked else FOR_OUTCOMES.items()
+        copies = {copy: options.get(name, F.col(name)) for name, copy in copy_names}
+        messages = messages.withColumns(copies)
+        carried = (*carried, *copies)
         return select_block_columns(
             messages,
             self.run.refs,
@@ -630,9 +633,10 @@ class _SparkResult:
         reader = ResultReader(self.batch.walk and self.batch.walk.legs)
         return self.routed.mapInArrow(reader.members, from_arrow_schema(MEMBER_SCHEMA))
 
-    def endings(self) -> Sequence[dict[str, Any]]:
-        """Return the rows of the walk's endings that the batch's messages reached."""
-        return used_endings(self.batch.walk, (header[STATISTICS] for header in self.headers))
+    @property
+    def statistics(self) -> Sequence[str]:
+        """The counts of each routed block, as JSON."""
+        return [header[STATISTICS] for header in self.headers]
 
     @property
     def walk(self) -> WalkPlan | None:
