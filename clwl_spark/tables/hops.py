@@ -29,7 +29,7 @@ DISPOSITION: Final = "disposition"
 CAUSE: Final = "cause"
 READER_STATE: Final = "reader_state"
 HAPPENS: Final = "happens"
-CLASS_ID: Final = "class_id"
+CLASS_ID: Final = c.CLASS_ID
 IS_EXPECTED: Final = "is_expected"
 
 

@@ -151,10 +151,15 @@ OUTCOMES: Final = replace(
             optional=True,
         ),
         Column(
+            c.CLASS_ID,
+            "bigint",
+            "Plan of the class of names that routed the put (route_plans); null = plan_id did",
+            optional=True,
+        ),
+        Column(
             c.PLAN_IDS,
             "array<bigint>",
-            "The plan_id of each of those hops, if the put was routed with a class of names; "
-            "null = as in paths",
+            "The plan_id of each of those hops, if class_id is not null; null = as in paths",
             optional=True,
         ),
         text(c.BIND, "The put's bind option, with the default applied", optional=True),

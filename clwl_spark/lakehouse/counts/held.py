@@ -48,7 +48,7 @@ from clwl_spark.tables.backlogs import (
     PREDICTED_PATH_ID,
     Part,
 )
-from clwl_spark.tables.counts import BUCKET, PATH_ID, PUT_DATE, STEP, TOTALS, WEIGHT
+from clwl_spark.tables.counts import BUCKET, PATH_ID, PUT_DATE, STEP, STEP_NAMES, TOTALS, WEIGHT
 from clwl_spark.tables.hops import AT_SEQ, CLASS_ID, FIRST_PLAN_ID, HOP, RENAMED
 
 _KEY: Final = "held_key"
@@ -282,7 +282,7 @@ def current_counts(
     moved = held.withColumn(PATH_ID, F.col(HELD_PATH_ID)).select(*_COUNTED)
 
     # Add the held paths to `paths`, without the rows of their waits.
-    paths = without_delay(paths)
+    paths = without_delay(paths.select(PATH_ID, STEP, *STEP_NAMES))
     taken = read_referenced(lake, HELD_PATHS, held, HELD_PATH_ID)
     taken = taken.where(F.col(PART) != Part.WAIT.value)
     taken = taken.withColumnRenamed(HELD_PATH_ID, PATH_ID).select(*paths.columns)
