@@ -15,14 +15,15 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.spark.frames import frame_from_rows
-from clwl_spark.tables import OUTCOMES, TABLES
+from clwl_spark.tables import TABLES
+from clwl_spark.tables.routing import FIRST_HOPS
 from support.lakes.templates import DAILY_HOPS, lake_with
 from support.random_cases.clusters import Case, merged_tables, random_case
 from support.reference.router import Reference
 
 Row = dict[str, Any]
 COMPARED: Final = [
-    name for name in OUTCOMES.names if name not in ("plan_id", "run_id", "route_source")
+    name for name in FIRST_HOPS.names if name not in ("plan_id", "run_id", "route_source")
 ]
 CANDIDATE: Final = (
     "dest_qmgr",
