@@ -18,6 +18,7 @@ from clwl_spark.tables.administration import (
     QUEUE_STATUS,
 )
 from clwl_spark.tables.backlogs import HELD_MARKS, HELD_TABLES
+from clwl_spark.tables.changes import PREVIOUS_ROWS, UNPUBLISHED_ROWS
 from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
 from clwl_spark.tables.declare import Column, Table  # noqa: F401  (modules take it from here)
 from clwl_spark.tables.findings import FINDINGS, GATE_FINDINGS, VERDICT_MARKS, VERDICTS
@@ -169,6 +170,8 @@ TABLES: Final[dict[str, Table]] = {
         *HELD_TABLES,
         *DAY_TABLES,
         PUBLISHED_MARKS,
+        UNPUBLISHED_ROWS,
+        PREVIOUS_ROWS,
         FINDINGS,
         VERDICTS,
         GATE_FINDINGS,
@@ -240,6 +243,7 @@ _INTERNAL_IN_LEDGER: Final = (
     TABLE_CAPTURES,
     TIMELINE_GAPS,
     TOLERANCES,
+    UNPUBLISHED_ROWS,
     VERDICT_MARKS,
 )
 IN_LEDGER: Final = frozenset(table.name for table in (*_DESCRIBED_IN_LEDGER, *_INTERNAL_IN_LEDGER))
@@ -256,6 +260,7 @@ INTERNAL: Final = frozenset(
         OPEN_HANDLES,
         PATH_COUNTS,
         PENDING_PUTS,
+        PREVIOUS_ROWS,
         REALLOCATION_CHOICES,
         REPEATED_PUTS,
         ROUTER_MEMORY,

@@ -201,12 +201,13 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
             is_writer = tables.writes or tables.routes
             if name != "upgrade":
                 (upgrade_lake if is_writer else require_current_format)(context)
-            yield
-            # The daily job has published before its report.
-            if tables.writes and name != "daily":
-                from clwl_spark.lakehouse.publish.publishing import publish
+            with lake.as_one_command() if tables.writes else nullcontext():
+                yield
+                # The daily job has published before its report.
+                if tables.writes and name != "daily":
+                    from clwl_spark.lakehouse.publish.publishing import publish
 
-                publish(context)
+                    publish(context)
 
 
 @contextmanager

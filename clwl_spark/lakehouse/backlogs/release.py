@@ -72,6 +72,7 @@ from clwl_spark.lakehouse.store.marks import (
 )
 from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.routing.arrow_rows import as_tuples
@@ -412,6 +413,7 @@ def _store(
     if changed and announce:
         announce(changed)
     add_pending(lake, PUBLISHED_MARKS, times if replaces_results else changed)
+    keep_previous_rows(lake, [HELD_MESSAGES, RECORDED_RESULTS], times)
     # The times stay pending until `_update` ends, so the next run repeats a killed one.
     unfinished = replace(old.mark, pending=old.mark.pending | times, number=old.mark.number + 1)
     write_mark(lake, HELD_MARKS, unfinished)

@@ -29,6 +29,7 @@ from clwl_spark.lakehouse.job.routed_run import RoutedRun, account_of_run
 from clwl_spark.lakehouse.job.validate import GateRequest, run_gates
 from clwl_spark.lakehouse.load.loaded.numbering import renumber_late
 from clwl_spark.lakehouse.publish.publishing import publish
+from clwl_spark.lakehouse.publish.single_messages import publish_single_messages
 from clwl_spark.lakehouse.restate.restate import Restatement, has_replaced_puts, mark_late_loads
 from clwl_spark.lakehouse.route import run
 from clwl_spark.lakehouse.route.hops.coverage import (
@@ -277,6 +278,7 @@ def follow_lake(
         # If messages are waiting, the hops that earlier ones lack are added after their run.
         if count_backlog(lake) == 0:
             complete_paths(lake, options, progress)
+            publish_single_messages(lake)
     poll = context.settings.poll.total_seconds()
 
     def prepare() -> RunSummary | None:
@@ -305,6 +307,7 @@ def follow_lake(
             routed = _with_account(summary, account_of_run(context, summary, is_micro_batch=True))
             reported = warn_of_quarantined(context, reported)
             stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
+            publish_single_messages(lake)
         try:
             yield RouteResult(routed, reported, stale_check.causes, hops=hops)
         except GeneratorExit:  # The caller has left its loop, so the command does not end as usual.

@@ -24,10 +24,12 @@ from clwl_spark.lakehouse.runs.staleness import (
 )
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.unpublished import hide_period
 from clwl_spark.rows import without_empty
 from clwl_spark.settings import parse_duration, parse_timestamp
 from clwl_spark.tables import DATA_CHANGES, MESSAGES, OUTCOMES, PATH_COUNTS, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.changes import WRITER_COLUMNS
 from clwl_spark.tables.days import from_local, round_down
 from clwl_spark.tables.runs import NEXT_PUT_TIME, ChangeKind
 from clwl_spark.tables.timestamps import DAY, FIRST, from_epoch_micros, to_epoch_micros
@@ -47,6 +49,7 @@ _EXPIRED_BY: Final = {
     "rejected_messages": c.PUT_TIME,
     "load_rejects": "file_time",
     "hops": c.PUT_TIME,
+    "previous_rows": c.PUT_TIME,
     "saved_states": NEXT_PUT_TIME,
 }
 
@@ -98,6 +101,7 @@ def _delete_before(lake: Lake, tables: Sequence[str], before: datetime) -> None:
     update = CountUpdate.begin(lake)
     end = to_epoch_micros(before)
     expired = TimeRanges.of([(FIRST + 1, end)])
+    hide_period(lake, WRITER_COLUMNS, expired)
     # This also deletes the records of the messages of those times that waited for a channel.
     with replacing_hops(lake, expired, expires=True):
         for table in tables:

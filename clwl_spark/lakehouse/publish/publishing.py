@@ -28,6 +28,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.writing import refresh_counts
 from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.findings.marks import mark_days_due
+from clwl_spark.lakehouse.publish.single_messages import publish_single_messages
 from clwl_spark.lakehouse.runs.lock import exclusively
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import expired_before
@@ -99,6 +100,8 @@ def publish_traffic(
             return
         stack.enter_context(lake.remembering_looks())
         incomplete = _complete_results(lake, exit_function)
+        if not incomplete:
+            publish_single_messages(lake)
         record, days = _publish_days(lake, NEVER if as_it_is else incomplete)
         mark_days_due(lake, days)
         if as_it_is:

@@ -66,10 +66,12 @@ from clwl_spark.lakehouse.store.history import commits_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS, Period
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
+from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.logs import OnProgress
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.tables import DATA_CHANGES, HOPS, LOADS, MESSAGES, OUTCOMES, RUNS, loading
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.changes import RESULT_TABLES
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.portable import make_valid_utf8
 from clwl_spark.tables.runs import ChangeKind
@@ -202,6 +204,7 @@ def route_stale_puts(lake: Lake, request: RestateRequest, progress: OnProgress) 
     # The counts are stored by buckets of time, so whole buckets are replaced. `replacing_hops`
     # deletes the records of the messages of those times that waited for a channel.
     times = TimeRanges.of([(period.start or FIRST, END)]).rounded(BUCKET)
+    keep_previous_rows(lake, RESULT_TABLES, times)
     with replacing_hops(lake, times):
         summary = route_again(lake, as_routed, period, upto, new_puts, progress)
     delete_changes(lake, recorded_changes(lake, *request.clears))

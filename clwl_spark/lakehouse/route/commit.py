@@ -37,7 +37,8 @@ from clwl_spark.lakehouse.store.delta_log import repeat_application
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.lakehouse.store.protocol import Transaction
-from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS, SEQUENCES
@@ -137,6 +138,9 @@ def write_batch(
     lake.check_writable([*_STATE, *rejected_tables])
     walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
     lake.check_writable([table.name for table in walk_tables])
+
+    if batch.summary.rejected:  # These rows do not name their run, so they are hidden by time.
+        keep_previous_rows(lake, [REJECTED_MESSAGES], ALWAYS)
 
     _write_references(lake, batch)
     counted = None

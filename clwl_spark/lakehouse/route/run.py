@@ -91,6 +91,7 @@ from clwl_spark.lakehouse.runs.stated_handles import with_stated_handles
 from clwl_spark.lakehouse.store.history import table_states
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
+from clwl_spark.lakehouse.store.unpublished import hide_new_rows
 from clwl_spark.lakehouse.stored_snapshots.listing import UncheckedSnapshotError
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.routing.choice.message_exit import load_message_exit
@@ -292,6 +293,8 @@ def _route_with_engine(call: _Call, run: Run) -> RunSummary:
         runs_embedded = requires_embedded(call.lake, call.options.engine)
         return RunSummary(run.run_id, engine=EMBEDDED if runs_embedded else SPARK)
 
+    # Its messages would seem to wait until their waits are followed.
+    hide_new_rows(call.lake, [run.run_id])
     # Only a resumed run has a `binding_ttl` yet. The rest of its results must match those stored.
     if run.binding_ttl is not None:
         options = replace(call.options, binding_ttl=parse_duration(run.binding_ttl))

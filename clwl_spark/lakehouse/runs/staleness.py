@@ -22,7 +22,8 @@ from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.runs import finished_runs, last_restatement
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.time_ranges import micros_or
+from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
+from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.mq.vocabulary import RejectError
 from clwl_spark.rows import Row
@@ -150,6 +151,7 @@ def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None
         # A lake that was never routed has no results that could become stale.
         if lake.count(RUNS.name):
             record_change(lake, ChangeKind.STALE, since, reason)
+        keep_previous_rows(lake, [MESSAGES], TimeRanges.of([(to_epoch_micros(since), END)]))
         yield
 
 

@@ -6,6 +6,7 @@ point, in their order, just as if each had been a commit of its own. A write tha
 bookkeeping table as it was makes no commit, so callers need not compare the rows first.
 """
 
+import uuid
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -204,6 +205,20 @@ class Lake(DeltaTables):
                 self._ledger.deferring -= 1
                 self.commit_ledger()
             self.append_unwritten()
+
+    @property
+    def command_id(self) -> str:
+        return self._ledger.command_id
+
+    @contextmanager
+    def as_one_command(self) -> Iterator[None]:
+        """Let the views show the block's changes only once it publishes them (`unpublished`)."""
+        outer_id = self._ledger.command_id
+        self._ledger.command_id = outer_id or uuid.uuid4().hex
+        try:
+            yield
+        finally:
+            self._ledger.command_id = outer_id
 
     def append_later(self, table: str, rows: pa.Table) -> None:
         """Keep rows for `append_unwritten`. Only `in_memory` shows them, and a kill loses them."""

@@ -42,20 +42,22 @@ class Ledger:
         lock: held while it is read or changed, because a job writes from several threads.
         deferring: the number of open `Lake.deferring_commits` blocks.
         unwritten: by Delta table, the rows of `Lake.append_later`.
+        command_id: identifies the open `Lake.as_one_command` block; blank = none.
     """
 
     def __init__(self, entries: pa.Table | None = None) -> None:
         self.lock = threading.RLock()
         self.deferring = 0
+        self.command_id = ""
         self.unwritten: dict[str, pa.Table] = {}
         self._version: tuple[str, int, *tuple[Hashable, ...]] = _UNREAD
         self._changes: dict[str, list[Change]] = defaultdict(list)
         self._decoded: dict[str, pa.Table] = {}
         self._take(LEDGER.arrow(LEDGER.names).empty_table() if entries is None else entries)
 
-    def __reduce__(self) -> tuple[type, tuple[()]]:
+    def __reduce__(self) -> tuple[type, tuple[()], dict[str, str]]:
         """Let another process read the ledger itself, as a stream's does on Spark Connect."""
-        return Ledger, ()
+        return Ledger, (), {"command_id": self.command_id}
 
     @classmethod
     def in_folder(cls, root: str) -> Self:

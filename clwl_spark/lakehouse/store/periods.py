@@ -13,6 +13,7 @@ from pyspark.sql import functions as F
 from clwl_spark.tables import HOPS, MESSAGES, OBSERVED_ROUTES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_MESSAGES, RECORDED_RESULTS
+from clwl_spark.tables.changes import PREVIOUS_ROWS
 from clwl_spark.tables.timestamps import format_micros, to_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -29,6 +30,7 @@ TIMED_TABLES: Final = frozenset(
         RECORDED_RESULTS,
         REJECTED_MESSAGES,
         OBSERVED_ROUTES,
+        PREVIOUS_ROWS,
     )
 )
 """The tables to which --since and --until apply."""

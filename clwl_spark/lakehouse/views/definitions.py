@@ -9,7 +9,7 @@ counts instead of running their SQL.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import tzinfo
@@ -20,9 +20,11 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.errors import InputError
+from clwl_spark.lakehouse.views.shown import SHOWN_TABLES, shown_sql
 from clwl_spark.mq.algorithm.rules import rules_as_sql_values
 from clwl_spark.routing.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
 from clwl_spark.tables import TABLES
+from clwl_spark.tables.changes import SHOWN_COLUMNS
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.declare import FOR_ANALYSTS
 from clwl_spark.tables.published import ANSWERS, DAY_TABLES
@@ -136,6 +138,14 @@ def parse_view(name: str, content: str) -> View:
     return View(name, title, row, columns, sql_file.sql)
 
 
+def shown_view(name: str, columns: Sequence[str]) -> View:
+    """Return one of the `SHOWN_TABLES`, with some of its table's columns."""
+    table = SHOWN_TABLES[name]
+    title = f"Internal: {table.name}, without the changes that a command has not published yet"
+    meanings = dict.fromkeys(columns, f"As in {table.name}")
+    return View(name, title, f"one of {table.name}", meanings, shown_sql(table, columns))
+
+
 @cache
 def all_views() -> Mapping[str, View]:
     """Return the built-in views by name, each after the views that it uses."""
@@ -143,6 +153,7 @@ def all_views() -> Mapping[str, View]:
         name: parse_view(name, content)
         for name, content in read_sql_files(Path(__file__).parent / "sql")
     }
+    views |= {name: shown_view(name, SHOWN_COLUMNS[table]) for name, table in SHOWN_TABLES.items()}
     uses = {
         name: sorted(_referenced_names(view.sql, views)) for name, view in sorted(views.items())
     }

@@ -1,6 +1,6 @@
 """Open the views as DataFrames."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import tzinfo
 from typing import Final
@@ -10,12 +10,13 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import UsageError, did_you_mean
 from clwl_spark.lakehouse.answers.reading import period_frames
-from clwl_spark.lakehouse.counts.held import current_hops, held_counts
+from clwl_spark.lakehouse.counts.held import held_counts
 from clwl_spark.lakehouse.counts.later_plans import with_later_plans
 from clwl_spark.lakehouse.counts.quarantined import current_in_parts, quarantined_frame
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import put_during
+from clwl_spark.lakehouse.store.unpublished import unpublished_entries
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.definitions import (
     COUNTED,
@@ -28,6 +29,7 @@ from clwl_spark.lakehouse.views.definitions import (
     with_sources,
 )
 from clwl_spark.lakehouse.views.kept_columns import PUTS, KeptTypes, read_kept_types, views_with
+from clwl_spark.lakehouse.views.shown import SHOWN_TABLES
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.spark.frames import NamedFrames, named_frames
 from clwl_spark.spark.parallel import run_parallel
@@ -39,7 +41,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables.published import ANSWERS, FINAL_COUNTS
 
-_SUPPLIED: Final = COUNTED | {"current_hops", "quarantined_periods"}
+_SUPPLIED: Final = COUNTED | {"quarantined_periods"}
 """The views whose rows are computed in Python, in place of their SQL."""
 _VIEWS_OF_PLANS: Final = frozenset({"plan_traffic", "plan_routes"})
 _REPEATED_IN_PERIOD: Final = "repeated_puts_in_period"
@@ -107,7 +109,7 @@ def open_views_over(
         views = {view.name: view.sql for view in needed if view.name not in supplied}
         zone = lake_zone(lake)
         portable = {name: portable_spark_sql(sql, zone) for name, sql in views.items()}
-        _add_all(sources, {**stored, **frames}, portable)
+        _add_all(sources, {**stored, **frames}, portable | _plain_tables(lake, views))
         yield sources
 
 
@@ -125,6 +127,7 @@ def _register_views(
     needed = {view.name for sql in queries for view in required_views(sql, _SUPPLIED)}
     kept = read_kept_types(lake) if PUTS in needed else {}
     views = _view_queries(needed - _SUPPLIED, kept, lake_zone(lake))
+    views |= _plain_tables(lake, needed)
     inputs = {name for sql in (*queries, *views.values()) for name in sources_of(sql)}
     inputs -= views.keys()
 
@@ -137,6 +140,14 @@ def _register_views(
         frames |= {ROUTE_PLANS.name: plans, ROUTE_CANDIDATES.name: candidates}
     frames |= _read_tables(lake, inputs - frames.keys(), is_current=is_current)
     _add_all(sources, frames, views)
+
+
+def _plain_tables(lake: Lake, names: Iterable[str]) -> dict[str, str]:
+    """Return simpler SQL for the `SHOWN_TABLES` among some views, if no rows are hidden."""
+    shown = SHOWN_TABLES.keys() & names
+    if not shown or unpublished_entries(lake):
+        return {}
+    return {name: f"SELECT * FROM {SHOWN_TABLES[name].name}" for name in shown}  # noqa: S608  (our tables)
 
 
 def _read_tables(lake: Lake, names: set[str], *, is_current: bool) -> dict[str, DataFrame]:
@@ -181,9 +192,6 @@ def _counted_frames(counts: Counts, names: set[str]) -> dict[str, DataFrame]:
         "counted_hops": lambda: _as_view("counted_hops", counts.hops),
         "counted_current": lambda: _as_view("counted_current", current_in_parts(counts)),
         "quarantined_periods": lambda: quarantined_frame(lake),
-        "current_hops": lambda: _as_view(
-            "current_hops", current_hops(lake).withColumn("message_id", F.hex("message_id"))
-        ),
         "counted_held": lambda: _as_view("counted_held", held_counts(lake)),
         "counted_lengths": lambda: counts.lengths,
         STORED_DOUBTS.name: lambda: _doubts_of_period(lake),

@@ -12,10 +12,12 @@ from typing import Final, NamedTuple
 import pyarrow as pa
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.views.definitions import View, all_views
+from clwl_spark.lakehouse.views.definitions import View, all_views, shown_view
 from clwl_spark.tables.loading import KEPT_COLUMNS, KEPT_NAME, KEPT_TYPE
+from clwl_spark.tables.routing import KEPT_VALUES
 
 PUTS: Final = "puts"
+_MESSAGES: Final = "shown_messages"
 KeptTypes = Mapping[str, str]
 """The name of each kept column, and its type as Spark writes it."""
 
@@ -55,7 +57,7 @@ LEFT JOIN (
       ORDER BY kept_values
     ) - 1 AS place,
     count(*) OVER (PARTITION BY {put}, coalesce(hex(message_id), '')) AS ties
-  FROM messages
+  FROM shown_messages
 ) AS k
   ON coalesce(k.qmgr, '') = coalesce(p.qmgr, '') AND k.put_time = p.put_time
   AND coalesce(k.put_seq, -1) = coalesce(p.put_seq, -1)
@@ -105,7 +107,9 @@ def views_with(kept: KeptTypes, dialect: Dialect = SPARK) -> Mapping[str, View]:
         columns=",\n  ".join(columns), put=_PUT, puts=puts.sql, repeated=",\n    ".join(repeated)
     )
     meanings = dict.fromkeys(kept, "Your own column, from --keep-columns; null = not supplied")
-    return {**views, PUTS: replace(puts, columns={**puts.columns, **meanings}, sql=sql)}
+    messages = shown_view(_MESSAGES, [*views[_MESSAGES].columns, KEPT_VALUES])
+    puts = replace(puts, columns={**puts.columns, **meanings}, sql=sql)
+    return {**views, _MESSAGES: messages, PUTS: puts}
 
 
 def _cast(text: str, sql_type: str) -> str:

@@ -52,6 +52,7 @@ from clwl_spark.lakehouse.load.write.earlier_closes import (
 from clwl_spark.lakehouse.load.write.frames import NewPuts, prepare_new_puts
 from clwl_spark.lakehouse.load.write.writing import (
     DatedRejects,
+    hide_new_loads,
     write_loads,
     write_new_puts,
     write_rejects,
@@ -346,6 +347,7 @@ def _append_load(lake: Lake, new: NewPuts, batch: Batch) -> FrameLoadResult:
         write_rejects(
             lake, *DatedRejects.of(file.rejects, [file]), load_transaction(transaction_id)
         )
+    hide_new_loads(lake, {load_id})
     write_new_puts(lake, new, transaction_id)
     # Stored puts of receiving channels may turn out to be later hops of the new puts.
     link_loads(lake, [load_id])

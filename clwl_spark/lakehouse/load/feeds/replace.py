@@ -52,11 +52,12 @@ from clwl_spark.lakehouse.load.write.frames import (
     prepare_new_puts,
     survey_senders,
 )
-from clwl_spark.lakehouse.load.write.writing import write_loads, write_new_puts
+from clwl_spark.lakehouse.load.write.writing import hide_new_loads, write_loads, write_new_puts
 from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.staleness import changing_messages, expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.lakehouse.summary.doubt import Doubt
 from clwl_spark.lakehouse.summary.loads import input_doubt, repeat_doubt
 from clwl_spark.rows import Row
@@ -153,6 +154,9 @@ def replace_period(
         # differ.
         lake.create([MESSAGES, LOADS])
         store_types(lake, delivery.kept, delivery.kept_types)
+        hide_new_loads(lake, {period.load_id})
+        if difference:
+            keep_previous_rows(lake, [MESSAGES], difference.times)
         unfinished = _store_load(stored, survey, senders, change)
         warnings += _store_problems(
             stored, delivery, change, survey, drift, keep_repeated=keep_repeated

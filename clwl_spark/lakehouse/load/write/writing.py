@@ -49,6 +49,7 @@ from clwl_spark.lakehouse.load.write.earlier_closes import store_closes
 from clwl_spark.lakehouse.load.write.frames import NewPuts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import Transaction
+from clwl_spark.lakehouse.store.unpublished import hide_new_rows
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import column_tuples
@@ -302,6 +303,7 @@ def write_load(
         if file.has_valid_content and file.closes is not None
     ]
     store_closes(lake, closes)
+    hide_new_loads(lake, ids_of_loads(load_rows))
     write_loads(lake, load_rows, pending=table_names)
     write_rejects(lake, rejects.rows, rejects.file_times, transaction)
     if split and lake.exists(OBSERVED_COUNTS.name):
@@ -317,6 +319,12 @@ def write_load(
     # The tables in _LINKED count as written only after their puts are linked with the stored ones.
     _link_written(lake, files)
     _mark_written(lake, load_rows, _LINKED)
+
+
+def hide_new_loads(lake: Lake, load_ids: set[str]) -> None:
+    """Keep the puts of some loads out of the views until they are published, unless they were."""
+    finished = [load for load in current_loads(lake) if load[c.LOADED_AT]]
+    hide_new_rows(lake, sorted(load_ids - ids_of_loads(finished)))
 
 
 def _mark_written(lake: Lake, load_rows: Sequence[Row], tables: Sequence[str]) -> None:

@@ -42,7 +42,7 @@ SELECT
   h.final_qmgr, h.final_reason, h.ending_id, h.happens, CAST(NULL AS STRING) AS part,
   CAST(NULL AS TIMESTAMP) AS delayed_until, CAST(NULL AS STRING) AS wait_cause,
   CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object, h.route_source
-FROM held_messages AS m
+FROM shown_held_messages AS m
 RIGHT JOIN hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
   AND h.first_plan_id = m.first_plan_id AND (h.message_id IS NOT DISTINCT FROM m.message_id)
@@ -62,5 +62,5 @@ SELECT
   p.final_reason, p.ending_id, p.happens, p.part, p.delayed_until, p.wait_cause, p.wait_qmgr,
   p.wait_object, p.route_source
 FROM held_paths AS p
-JOIN held_messages AS m ON m.held_path_id = p.held_path_id
+JOIN shown_held_messages AS m ON m.held_path_id = p.held_path_id
 WHERE p.part <> 'WAIT'

@@ -34,7 +34,7 @@
 -- column evidence: confirmed or corrected if MQ's records decide the result, and otherwise predicted
 WITH recorded AS (
   SELECT qmgr, put_seq, put_time, max(evidence) AS evidence
-  FROM recorded_results
+  FROM shown_recorded_results
   GROUP BY qmgr, put_seq, put_time
 )
 SELECT

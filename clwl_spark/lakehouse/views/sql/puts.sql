@@ -66,7 +66,7 @@ known AS (
     o.reason <> 0 AS is_harm, false AS has_arrived, '' AS cause, '' AS cause_qmgr,
     '' AS cause_object, CASE WHEN o.reason <> 0 THEN 'failed' END AS progress,
     CAST(NULL AS DOUBLE) AS delay_seconds, 'predicted' AS evidence, false AS is_final
-  FROM outcomes AS o
+  FROM shown_outcomes AS o
   LEFT JOIN quarantined_periods AS q ON o.put_time >= q.since AND (q.until IS NULL OR o.put_time < q.until)
   WHERE q.since IS NULL
 ),
@@ -86,7 +86,7 @@ first_hops AS (
     min(o.snapshot_id) AS snapshot_id,
     min(o.run_id) AS run_id,
     min(o.plan_id) AS plan_id
-  FROM outcomes AS o
+  FROM shown_outcomes AS o
   LEFT JOIN deciding AS d ON d.plan_id = o.plan_id
   GROUP BY o.qmgr, o.put_seq, o.put_time, o.object_name
 ),
@@ -98,7 +98,7 @@ supplied AS (
     min(coalesce(object_qmgr, '')) AS object_qmgr,
     min(load_id) AS load_id,
     min(application) AS application
-  FROM messages
+  FROM shown_messages
   GROUP BY qmgr, put_seq, put_time, object_name
 ),
 moved AS (
@@ -106,14 +106,14 @@ moved AS (
     m.qmgr, m.put_seq, m.put_time, m.object_name,
     min(CASE WHEN p.dest_qmgr = p.first_object_qmgr THEN m.object_qmgr ELSE p.dest_qmgr END) AS dest_qmgr
   FROM held_paths AS p
-  JOIN held_messages AS m ON m.held_path_id = p.held_path_id
+  JOIN shown_held_messages AS m ON m.held_path_id = p.held_path_id
   WHERE p.part = 'HOP' AND p.hop = 1
     AND (p.reached_at IS NOT NULL OR m.predicted_path_id IS NOT NULL)
   GROUP BY m.qmgr, m.put_seq, m.put_time, m.object_name
 ),
 rejects AS (
   SELECT qmgr, put_seq, put_time, min(error) AS error
-  FROM rejected_messages
+  FROM shown_rejected_messages
   GROUP BY qmgr, put_seq, put_time
 )
 SELECT

@@ -43,7 +43,7 @@ both_tables AS (
     CASE WHEN reason = 0 THEN 'NOT_FOLLOWED' ELSE 'DEAD_END' END AS ends,
     CASE WHEN reason = 0 THEN 'unknown' ELSE 'refused' END AS disposition,
     route_source, false AS is_followed
-  FROM outcomes
+  FROM shown_outcomes
 ),
 paired AS (
   -- A window instead of an anti-join, as in puts. A hop's bound can be null, unlike its outcome's.
