@@ -7,6 +7,7 @@ from pydantic import ValidationError
 
 from clwl_spark.cli import main
 from clwl_spark.errors import SettingsError, UsageError
+from clwl_spark.routing.options import route_options
 from clwl_spark.settings import Settings, parse_duration, parse_timestamp, read_settings
 
 ROOT = Path(__file__).parents[1]
@@ -31,6 +32,15 @@ def test_defaults_are_complete_and_each_is_explained():
 @pytest.mark.parametrize("name", ["local", "cluster"])
 def test_the_other_files_are_usable(name):
     assert read_settings(ROOT / "conf" / f"{name}.toml").state_partitions != 8
+
+
+@pytest.mark.parametrize(
+    ("profile", "given", "used"),
+    [("", 2048, 2048), ("serverless", 2048, 128), ("serverless", 64, 64)],
+)
+def test_the_serverless_profile_caps_a_workers_memory(profile, given, used):
+    settings = read_settings(None, [f"profile={profile}", f"worker_memory_mib={given}"])
+    assert route_options(settings).worker_memory_mib == used
 
 
 def test_settings_cannot_be_changed():
