@@ -53,7 +53,11 @@ def doctor(
     config: str | Path | None = None,
     settings: Mapping[str, object] | None = None,
 ) -> CheckResult[doctor_command.DoctorResult]:
-    """Check the libraries, Java and both engines. The arguments are those of `lake`."""
+    """Check the libraries, Java and both engines, or a running Spark session and its executors.
+
+    The arguments are those of `lake`. To try whether the executors share a lake's folders, pass the
+    settings `lake` or `catalog`, and `checkpoints`.
+    """
     result = doctor_command.run(settings_for("", "", engine, config, settings))
     return CheckResult(
         result, [doctor_report(result.checks)], failed=result.failed, _error=SetupError

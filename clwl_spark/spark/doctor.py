@@ -1,11 +1,12 @@
-"""Find what on this machine would keep the package from working, and say how to fix it."""
+"""Find what keeps the package from working on a machine or platform, and say how to fix it."""
 
 import json
 import os
+import re
 import shutil
-import subprocess
 import sys
 import tempfile
+import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from importlib import metadata
@@ -16,10 +17,12 @@ import pyspark
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.version import Version
 from pyspark.errors import PySparkException
+from pyspark.sql import SparkSession
 
-from clwl_spark.errors import SetupError
+from clwl_spark.errors import CONFIGURE_DELTA, SetupError
 from clwl_spark.spark.conf import SMALL_WORK
 from clwl_spark.spark.embedded import embedded_session, server_port, why_no_embedded_engine
+from clwl_spark.spark.executors import Place, trial_folder, try_executors
 from clwl_spark.spark.java_errors import Py4JError
 from clwl_spark.spark.libraries import REQUIREMENTS, SAIL, install_command
 from clwl_spark.spark.local import spark_session
@@ -30,6 +33,7 @@ from clwl_spark.spark.runtime.jars import jar_faults, jars_folder, pyspark_fault
 from clwl_spark.spark.runtime.java import REMEDY, JavaMissing, java_home
 from clwl_spark.spark.supported import require_delta
 from clwl_spark.tables.portable import IS_SPARK_3
+from clwl_spark.version import __version__
 
 OLDEST_PYTHON: Final = (3, 11)
 LIBRARIES: Final[Mapping[str, str]] = {
@@ -40,13 +44,14 @@ LIBRARIES: Final[Mapping[str, str]] = {
 }
 ENGINE_CHECKS: Final[Mapping[str, tuple[str, ...]]] = {
     "embedded": ("engine embedded", "pysail"),
-    "spark": ("engine spark", "java", "delta jars", "worker python"),
+    "spark": ("engine spark", "java", "delta jars"),
 }
 """The checks that matter to only one engine; the first one runs the engine."""
 FREE_GIGABYTES: Final = 2
-PYTHON_SECONDS: Final = 30
 TRIAL_ROWS: Final = 3
+SPARK_ERRORS: Final = (SetupError, PySparkException, Py4JError, OSError)
 
+_LACKS_DELTA: Final = re.compile("DATA_SOURCE_NOT_FOUND|DELTA_CONFIGURE_SPARK|ClassNotFound")
 _LOCK: Final = Path(__file__).parents[2] / "requirements.txt"
 
 
@@ -74,10 +79,15 @@ def run_static_checks(env: Mapping[str, str] = os.environ, lock: Path = _LOCK) -
     return [
         check_python(sys.version_info[:3]),
         *software,
-        check_workers(env),
         check_space(),
         check_lock(lock),
     ]
+
+
+def run_platform_checks() -> list[Check]:
+    """Check the driver of a platform, which has its own Java and JARs, and no embedded engine."""
+    libraries = [check_library(name, LIBRARIES[name]) for name in ("pyspark", "pandas", "pyarrow")]
+    return [check_python(sys.version_info[:3]), *libraries, check_space()]
 
 
 def doctor_report(findings: Sequence[Check], *, as_json: bool = False) -> str:
@@ -147,18 +157,6 @@ def check_jars(env: Mapping[str, str]) -> Check:
     return _check_result("delta jars", finding, not faults, remedy)
 
 
-def check_workers(env: Mapping[str, str]) -> Check:
-    """Check that `PYSPARK_PYTHON`, if it is set, starts this Python environment."""
-    chosen = env.get("PYSPARK_PYTHON")
-    if not chosen:
-        return Check("worker python", ok=True, found=f"{sys.executable} (as the driver's)")
-    prefix = _python_prefix(chosen, env)
-    same = prefix == sys.prefix
-    where = prefix or "which does not start"
-    remedy = f"unset PYSPARK_PYTHON, or set it to {sys.executable}"
-    return _check_result("worker python", f"PYSPARK_PYTHON={chosen}: {where}", same, remedy)
-
-
 def check_space() -> Check:
     folder = tempfile.gettempdir()
     free = shutil.disk_usage(folder).free / 2**30
@@ -195,18 +193,63 @@ def check_embedded() -> Check:
 
 
 def check_spark() -> Check:
+    """Check that clwl can start a local Spark with Delta Lake."""
     try:
         with tempfile.TemporaryDirectory() as folder, spark_session(SMALL_WORK, "doctor") as spark:
             require_delta(spark)
-            spark.range(TRIAL_ROWS).write.format("delta").save(f"{folder}/table")
-            rows = spark.read.format("delta").load(f"{folder}/table").count()
-            version = spark.version
-    except (SetupError, PySparkException, Py4JError, OSError) as error:
+            return _check_delta_table(spark, f"{folder}/table")
+    except SPARK_ERRORS as error:
         is_explained = IS_SPARK_3 and isinstance(error, SetupError)
         remedy = "" if is_explained else "fix the other failed checks first"
         return Check("engine spark", ok=False, found=_first_line(error), remedy=remedy)
-    finding = f"{version}: wrote a Delta table of {TRIAL_ROWS} rows and read {rows}"
+
+
+def check_session(spark: SparkSession, places: Sequence[Place]) -> list[Check]:
+    """Check a platform's session: the trial that precedes a command's writes, and Delta Lake."""
+    checks = []
+    shared_folder = ""
+    for place in places or [None]:
+        try:
+            is_shared = try_executors(spark, place)
+        except SetupError as error:
+            checks.append(failed_check("executors", error))
+            continue
+        finding = f"have clwl {__version__}"
+        if place and is_shared:
+            shared_folder = place.folder
+            finding += f", and share {place.name}, {place.folder}"
+        else:
+            finding += "; no folder was tried"
+        checks.append(Check("executors", ok=True, found=finding))
+    return [_check_platform_delta(spark, shared_folder), *checks]
+
+
+def _check_platform_delta(spark: SparkSession, shared_folder: str) -> Check:
+    """Write a Delta table in a folder that the executors share. Without one, only open a table."""
+    try:
+        if shared_folder:
+            with trial_folder(spark, shared_folder) as folder:
+                return _check_delta_table(spark, f"{folder}/table")
+        spark.read.format("delta").load(f"/{uuid.uuid4().hex}").schema  # noqa: B018
+    except SPARK_ERRORS as error:
+        if _LACKS_DELTA.search(str(error)):
+            return Check("engine spark", ok=False, found=_first_line(error), remedy=CONFIGURE_DELTA)
+        # The table that is only opened does not exist, and each platform words that differently.
+        if shared_folder:
+            return failed_check("engine spark", error)
+    return Check("engine spark", ok=True, found=f"{spark.version}: the driver has Delta Lake")
+
+
+def _check_delta_table(spark: SparkSession, folder: str) -> Check:
+    spark.range(TRIAL_ROWS).write.format("delta").save(folder)
+    rows = spark.read.format("delta").load(folder).count()
+    finding = f"{spark.version}: wrote a Delta table of {TRIAL_ROWS} rows and read {rows}"
     return Check("engine spark", ok=rows == TRIAL_ROWS, found=finding)
+
+
+def failed_check(name: str, error: Exception) -> Check:
+    """Return the check for an error. One of this package has its remedy in its text."""
+    return Check(name, ok=False, found=_first_line(error))
 
 
 def _first_line(error: Exception) -> str:
@@ -221,21 +264,6 @@ def _format_check(check: Check, width: int) -> str:
     advice = f" -> {check.remedy}" if check.remedy else ""
     verdict = "ok  " if check.ok else "FAIL" if check.required else "note"
     return f"{verdict} {check.name:<{width}} {check.found}{advice}"
-
-
-def _python_prefix(python: str, env: Mapping[str, str]) -> str:
-    """Return the `sys.prefix` of a Python program; '' if it does not start."""
-    program = shutil.which(python, path=env.get("PATH"))
-    if program is None:
-        return ""
-    command = [program, "-c", "import sys; print(sys.prefix)"]
-    try:
-        done = subprocess.run(  # noqa: S603
-            command, capture_output=True, text=True, timeout=PYTHON_SECONDS, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return ""
-    return done.stdout.strip()
 
 
 def _lock_mismatch(line: str) -> str:

@@ -17,7 +17,7 @@ from clwl_spark.errors import EngineError
 from clwl_spark.spark.conf import serverless_folder
 from clwl_spark.spark.embedded import is_embedded
 from clwl_spark.spark.filesystem import files
-from clwl_spark.spark.internals import default_file_system, hadoop_file
+from clwl_spark.spark.internals import hadoop_file
 from clwl_spark.spark.java_errors import Py4JError, Py4JJavaError
 from clwl_spark.tables.portable import error_condition
 
@@ -93,14 +93,6 @@ def hadoop_path(spark: SparkSession, location: str) -> HadoopPath | None:
 
 def escape_glob(path: str) -> str:
     return _GLOB.sub(r"\\\g<0>", path)
-
-
-def shares_local_files(spark: SparkSession) -> bool:
-    """Return whether a path without a scheme is local for the session too.
-
-    A Connect server is assumed to be on another machine.
-    """
-    return is_embedded(spark) or default_file_system(spark).startswith("file:")
 
 
 def read_small_files(

@@ -124,6 +124,8 @@ def test_ingest_of_nothing_usable_is_bad_input(capsys, tmp_path):
 @pytest.mark.core
 @pytest.mark.parametrize(("engine", "exit_code"), [("embedded", 0), ("spark", 3)])
 def test_doctor_needs_spark_only_if_it_is_the_engine(capsys, monkeypatch, engine, exit_code):
+    # An earlier test may have left a session of Spark.
+    monkeypatch.setattr("clwl_spark.cli.commands.doctor.is_on_platform", lambda _: False)
     monkeypatch.setattr(doctor, "run_static_checks", list)  # The Java check would start a JVM.
     monkeypatch.setattr(doctor, "check_spark", lambda: Check("engine spark", ok=False, found=""))
     found = document(capsys, ["doctor", "--engine", engine], exit_code)

@@ -177,5 +177,5 @@ def test_the_remedy_is_named(tmp_path):
     done = submitted(tmp_path, "local[1]", python_without_clwl(tmp_path), *few, *words)
     assert done.returncode == 3
     (said,) = [x for x in done.stderr.splitlines() if x.startswith("clwl: ")]
-    assert "No module named 'clwl_spark" in said
+    assert "cannot import clwl_spark" in said
     assert "set PYSPARK_PYTHON to that Python" in said

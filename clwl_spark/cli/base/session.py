@@ -29,6 +29,7 @@ from clwl_spark.lakehouse.migrations.runner import require_current_format, upgra
 from clwl_spark.lakehouse.route.engines.choose import RoutingWork, estimate_workload
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.ownership import require_own_place
+from clwl_spark.lakehouse.store.places import require_executors
 from clwl_spark.lakehouse.store.sessions import (
     choose_engine,
     count_logged_rows,
@@ -180,6 +181,7 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     older format, that is upgraded first. The days that a writer has changed are published last.
 
     Raises:
+        SetupError: the command writes, and Spark's executors lack this clwl or the lake's folders.
         MissingSchemaError: the catalog's schema does not exist and was not created.
         LakeFormatError: the lake's format is newer, or is older and the command only reads.
         ForeignTableError: the command writes, and a user's table has the name of one of the lake's.
@@ -187,6 +189,8 @@ def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[
     lake, settings = context.lake, context.settings
     reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
     with releasing(), without_call_sites(), _collecting_rarely():
+        if tables.needs is None or tables.writes:
+            require_executors(lake, routes=tables.routes)
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
         if tables.needs is None or tables.writes:

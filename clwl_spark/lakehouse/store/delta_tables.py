@@ -123,7 +123,7 @@ from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.table_source import TableSource, Values, WritableSource, select_rows
 from clwl_spark.spark.conf import reading_logs
-from clwl_spark.spark.files import delete_session_folder, shares_local_files
+from clwl_spark.spark.files import delete_session_folder
 from clwl_spark.spark.filesystem.locations import is_store, is_uri
 from clwl_spark.spark.frames import (
     count_rows,
@@ -135,6 +135,7 @@ from clwl_spark.spark.frames import (
     where_in,
     with_rows,
 )
+from clwl_spark.spark.internals import default_file_system
 from clwl_spark.spark.materialize import DRIVER_ROWS, is_releasing, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
@@ -249,14 +250,15 @@ class DeltaTables(WritableSource):
     def uses_delta_rs(self) -> bool:
         """Whether this process reads and writes the tables itself, with delta-rs and Arrow.
 
-        It does in local folders that Spark also sees as local. In object stores it only does when
-        no Apache Spark is in use, because Spark's log writers may not use conditional puts.
+        On Apache Spark, it only does for a path that the driver's JVM takes for a local one, and
+        `require_executors` tries whether the executors share it. An object store is left to Spark,
+        whose log writers may not use conditional puts.
         """
         if self.in_catalog:
             return False
-        if is_store(self.root):
-            return self.is_embedded
-        return not is_uri(self.root) and shares_local_files(self.spark)
+        if is_uri(self.root):
+            return self.is_embedded and is_store(self.root)
+        return self.is_embedded or default_file_system(self.spark).startswith("file:")
 
     @property
     def is_stored(self) -> bool:

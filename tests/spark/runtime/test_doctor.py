@@ -1,5 +1,4 @@
 import json
-import sys
 from importlib import metadata
 
 import pytest
@@ -16,7 +15,6 @@ from clwl_spark.spark.doctor import (
     check_library,
     check_lock,
     check_python,
-    check_workers,
     doctor_report,
     healthy,
     run_static_checks,
@@ -34,7 +32,6 @@ def test_every_part_is_looked_at():
         "pandas",
         "pyarrow",
         "delta jars",
-        "worker python",
         "disk space",
         "lock",
     ]
@@ -42,10 +39,8 @@ def test_every_part_is_looked_at():
 
 def test_a_failing_check_always_has_a_remedy(tmp_path):
     env = {"PATH": "", "CLWL_JAVA_HOME": str(tmp_path), "CLWL_CACHE": str(tmp_path)}
-    bad = [
-        check for check in run_static_checks(env | {"PYSPARK_PYTHON": "nowhere"}) if not check.ok
-    ]
-    assert {"java", "delta jars", "worker python"} <= {check.name for check in bad}
+    bad = [check for check in run_static_checks(env) if not check.ok]
+    assert {"java", "delta jars"} <= {check.name for check in bad}
     assert all(check.remedy for check in bad)
 
 
@@ -90,22 +85,6 @@ def test_a_partial_jar_is_told_with_its_size(tmp_path):
     assert not check.ok
     assert "delta-storage-4.4.1.jar: 4 bytes instead of 113863" in check.found
     assert "No such file" in check.found
-
-
-def test_workers_may_name_the_same_python_in_any_way():
-    assert check_workers({}).ok
-    assert check_workers({"PYSPARK_PYTHON": sys.executable}).ok
-
-
-@pytest.mark.fault(25)
-def test_another_python_for_the_workers_is_a_fault(tmp_path):
-    other = tmp_path / "python3"
-    other.write_text("#!/bin/sh\necho /elsewhere\n")
-    other.chmod(0o755)
-    check = check_workers({"PYSPARK_PYTHON": "python3", "PATH": str(tmp_path)})
-    assert not check.ok
-    assert "/elsewhere" in check.found
-    assert sys.executable in check.remedy
 
 
 def test_drift_from_the_lock_is_listed(tmp_path):
