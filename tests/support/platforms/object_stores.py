@@ -73,22 +73,12 @@ class Server:
 @contextmanager
 def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
     """A server with an empty bucket, for the block; it has its files in a folder."""
-    ports = {name: free_port() for name in _PORTS}
-    identity = {
-        "name": "tests",
-        "credentials": [{"accessKey": KEY, "secretKey": SECRET}],
-        "actions": ["Admin", "Read", "Write", "List", "Tagging"],
-    }
-    rights = folder / "rights.json"
-    others = [{"name": "anonymous", "actions": identity["actions"]}] if anonymous else []
-    rights.write_text(json.dumps({"identities": [identity, *others]}))
-    (folder / "data").mkdir()
+    port = free_port()
+    command = server_command(folder, HOST, port, anonymous=anonymous)
     with (folder / "log").open("wb") as log:
-        process = subprocess.Popen(
-            [str(WEED), "server", *_words(folder, ports)], stdout=log, stderr=log, cwd=folder
-        )
+        process = subprocess.Popen(command, stdout=log, stderr=log, cwd=folder)
     try:
-        server = Server(ports["s3.port"])
+        server = Server(port)
         _wait_for(process, server, folder / "log")
         yield server
     finally:
@@ -96,12 +86,24 @@ def s3_server(folder: Path, *, anonymous: bool = False) -> Iterator[Server]:
         process.wait()
 
 
-def _words(folder: Path, ports: dict[str, int]) -> list[str]:
+def server_command(folder: Path, host: str, port: int, *, anonymous: bool = False) -> list[str]:
+    """Prepare a folder for a server, and return the command that starts it at this address."""
+    ports = {name: free_port() for name in _PORTS} | {"s3.port": port}
+    identity = {
+        "name": "tests",
+        "credentials": [{"accessKey": KEY, "secretKey": SECRET}],
+        "actions": ["Admin", "Read", "Write", "List", "Tagging"],
+    }
+    others = [{"name": "anonymous", "actions": identity["actions"]}] if anonymous else []
+    (folder / "rights.json").write_text(json.dumps({"identities": [identity, *others]}))
+    (folder / "data").mkdir()
     return [
+        str(WEED),
+        "server",
         f"-dir={folder / 'data'}",
         f"-s3.config={folder / 'rights.json'}",
-        f"-ip={HOST}",
-        f"-ip.bind={HOST}",
+        f"-ip={host}",
+        f"-ip.bind={host}",
         "-filer",
         "-s3",
         "-s3.iam=false",
@@ -111,7 +113,7 @@ def _words(folder: Path, ports: dict[str, int]) -> list[str]:
         "-master.volumeSizeLimitMB=256",
         "-master.volumePreallocate=false",
         "-volume.max=20",
-        *(f"-{name}={port}" for name, port in ports.items()),
+        *(f"-{name}={number}" for name, number in ports.items()),
     ]
 
 

@@ -60,18 +60,23 @@ def _own_file_system(root: Path) -> list[str]:
     The system, Java, Python and this package are mounted into it read-only, like an installation.
     """
     root.mkdir()
+    script = mount_commands(root, [Path(sys.prefix), Path(clwl_spark.__file__).parent])
+    script.append(f'exec unshare --root={shlex.quote(str(root))} env HOME=/tmp TMPDIR=/tmp "$@"')
+    return ["unshare", "--map-root-user", "--mount", "sh", "-ec", "\n".join(script), "sh"]
+
+
+def mount_commands(root: Path, folders: Sequence[Path]) -> list[str]:
+    """Return shell commands that make `root` a disk with the system, Java, Python and `folders`."""
     java = java_home(cache_folder(os.environ), os.environ).path
     system = [x for x in map(Path, ("/usr", "/etc", "/bin", "/lib", "/lib64")) if x.exists()]
-    software = [java, Path(sys.prefix), Path(sys.base_prefix), Path(clwl_spark.__file__).parent]
-    steps = [["mount", "-t", "tmpfs", "tmpfs", root], ["mkdir", root / "tmp"]]
+    software = [java, Path(sys.base_prefix), *folders]
+    steps = [["mount", "-t", "tmpfs", "tmpfs", root], ["mkdir", "-m", "1777", root / "tmp"]]
     for folder in dict.fromkeys([*system, *software, *(x.resolve() for x in software)]):
         steps += [["mkdir", "-p", f"{root}{folder}"]]
         steps += [["mount", "--bind", "-o", "ro", folder, f"{root}{folder}"]]
     for folder in ("/dev", "/proc", "/sys"):
         steps += [["mkdir", f"{root}{folder}"], ["mount", "--rbind", folder, f"{root}{folder}"]]
-    script = [shlex.join(map(str, x)) for x in steps]
-    script.append(f'exec unshare --root={shlex.quote(str(root))} env HOME=/tmp TMPDIR=/tmp "$@"')
-    return ["unshare", "--map-root-user", "--mount", "sh", "-ec", "\n".join(script), "sh"]
+    return [shlex.join(map(str, x)) for x in steps]
 
 
 @contextmanager
