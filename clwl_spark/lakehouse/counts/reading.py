@@ -73,7 +73,7 @@ from clwl_spark.tables.counts import (
 )
 from clwl_spark.tables.days import is_utc, round_down_sql
 from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, ENDS, FIRST_PLAN_ID, HOP
-from clwl_spark.tables.routing import PUT_COLUMNS
+from clwl_spark.tables.routing import FIRST_HOPS, PUT_COLUMNS
 from clwl_spark.tables.timestamps import HOUR
 from clwl_spark.time_options import ALL_TIME
 
@@ -156,7 +156,7 @@ class Counts:
 
     @cached_property
     def outcomes(self) -> DataFrame:
-        return self._rows(OUTCOMES, F.col(HOP) == OUTCOME_HOP)
+        return self._rows(FIRST_HOPS, F.col(HOP) == OUTCOME_HOP)
 
     @cached_property
     def hops(self) -> DataFrame:

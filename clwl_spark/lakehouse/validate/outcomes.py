@@ -72,6 +72,7 @@ from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, PATH_ID, STEP_
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.hops import AT_QMGR, CLASS_ID, HAPPENS, HOP, RENAMED
 from clwl_spark.tables.portable import nullif
+from clwl_spark.tables.routing import FIRST_HOPS
 from clwl_spark.tables.runs import NEWEST_PUT_TIME, OLDEST_PUT_TIME
 from clwl_spark.tables.timestamps import DAY, format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
@@ -115,7 +116,7 @@ def outcome_tables(
             ordered = lake.read_or_empty(OUTCOMES.name)
             if not is_known_empty(in_gaps):  # Sail fails on some unions with no rows.
                 ordered = ordered.unionByName(in_gaps)
-                outcomes = outcomes.union(weighted_columns(with_unit_weight(in_gaps), OUTCOMES))
+                outcomes = outcomes.union(weighted_columns(with_unit_weight(in_gaps), FIRST_HOPS))
         plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)
         forwarded = _forwarded_counts(_hops_with_adjacent_days(lake))
     else:
