@@ -187,7 +187,7 @@ class LakeFormatError(LakeStateError):
 
 
 class LakeBusyError(LakeStateError):
-    """Another process is routing or restating the lake, or running its daily job."""
+    """Another process is writing to the lake, or has taken it over from this one."""
 
     exit_code = 3
 

@@ -22,7 +22,6 @@ from clwl_spark.lakehouse.route.hops.coverage import hop_limit, prepare_hops
 from clwl_spark.lakehouse.route.outdated_plans import correct_plans
 from clwl_spark.lakehouse.route.run import ALWAYS_WRITTEN, resume_killed_run, route, sum_of_runs
 from clwl_spark.lakehouse.runs.journal import record_changed
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.runs import with_last_run_settings
 from clwl_spark.lakehouse.runs.staleness import stale_causes
@@ -85,8 +84,8 @@ def restate(
     """Route past puts again, so that their results reflect late or removed input.
 
     These are the puts with stale results, and all from `since` on. New messages are routed with
-    them, and the counts and endings are updated last, all under one lock. Settings that `options`
-    does not specify are those of the earlier runs.
+    them, and the counts and endings are updated last. Settings that `options` does not specify
+    are those of the earlier runs.
 
     Returns:
         The counts of the runs that had new messages, and what was routed again.
@@ -96,34 +95,32 @@ def restate(
         applies_events: apply the events that had to wait for a killed run, once it has finished.
 
     Raises:
-        LakeBusyError: a routing run did not finish in time.
         LakeStateError: the period starts before the horizon or before an imported state, or a
             setting has to be specified.
     """
     lake.expect(MESSAGES.name)
     lake.create(ALWAYS_WRITTEN)
-    with exclusively(lake, PATIENCE):
-        # Restating must not drop hops that the lake has.
-        options = replace(options, hops=max(options.hops, hop_limit(lake)))
-        # An ordinary run has the last run's settings. A restatement gets those of its own
-        # period, so the request keeps the options as the user gave them.
-        last_run_options = with_last_run_settings(lake, options)
-        if options.hops:
-            prepare_hops(lake, last_run_options, last_run_options.hops)
-        request = RestateRequest(options, since, clears)
-        resumed = resume_killed_run(lake, last_run_options)
-        if applies_events:
-            apply_new_events(lake)
-        # An ordinary run corrects the plans itself, because a resumed batch has to keep the rules
-        # that it began with.
-        correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
-        done = route_stale_puts(lake, request, progress)
-        taken_in = done.summary and replace(done.summary, messages=done.new_messages)
+    # Restating must not drop hops that the lake has.
+    options = replace(options, hops=max(options.hops, hop_limit(lake)))
+    # An ordinary run has the last run's settings. A restatement gets those of its own
+    # period, so the request keeps the options as the user gave them.
+    last_run_options = with_last_run_settings(lake, options)
+    if options.hops:
+        prepare_hops(lake, last_run_options, last_run_options.hops)
+    request = RestateRequest(options, since, clears)
+    resumed = resume_killed_run(lake, last_run_options)
+    if applies_events:
+        apply_new_events(lake)
+    # An ordinary run corrects the plans itself, because a resumed batch has to keep the rules
+    # that it began with.
+    correct_plans(lake, options.wanted.or_those(lake_semantics(lake)))
+    done = route_stale_puts(lake, request, progress)
+    taken_in = done.summary and replace(done.summary, messages=done.new_messages)
 
-        # These are all new messages if nothing was stale. Their run may find that some are late.
-        remaining = route(lake, last_run_options, progress)
-        if remaining.messages and stale_causes(lake):
-            done = done.followed_by(route_stale_puts(lake, request, progress))
-        refresh_endings(lake, last_run_options.exit_function)
+    # These are all new messages if nothing was stale. Their run may find that some are late.
+    remaining = route(lake, last_run_options, progress)
+    if remaining.messages and stale_causes(lake):
+        done = done.followed_by(route_stale_puts(lake, request, progress))
+    refresh_endings(lake, last_run_options.exit_function)
     routed = sum_of_runs(resumed, taken_in, remaining)
     return routed, replace(done, new_messages=routed.messages)

@@ -15,7 +15,6 @@ from zoneinfo import ZoneInfo
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS
@@ -72,7 +71,7 @@ def set_zone(lake: Lake, name: str) -> None:
     if lake_zone(lake) == ZoneInfo(name):
         lake.write_property(TIME_ZONE, name)
         return
-    with exclusively(lake, PATIENCE), releasing():
+    with releasing():
         dated = [table for table in _DATED if lake.count(table.name)]
         marks = list(_marks_covering(lake, dated))
         for table in dated:

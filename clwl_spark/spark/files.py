@@ -22,6 +22,9 @@ from clwl_spark.spark.java_errors import Py4JError, Py4JJavaError
 from clwl_spark.tables.portable import error_condition
 
 _GLOB: Final = re.compile(r"[{}\[\]*?\\]")
+_CREATING_ATOMICALLY: Final = ("hdfs", "viewfs", "abfs", "abfss", "gs")
+_IF_ABSENT: Final = "fs.option.create.conditional.overwrite"
+"""Makes the creation of a file a conditional put. S3A has it from Hadoop 3.4.2 on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,15 @@ class HadoopPath:
         with closing(self.system.open(self.path)) as stream:
             return bytes(stream.readAllBytes()).decode(errors="replace")
 
+    def read_if_exists(self) -> str | None:
+        try:
+            return self.read()
+        except Py4JJavaError as error:
+            if error.java_exception.getClass().getName() == "java.io.FileNotFoundException":
+                return None
+            # S3A looks for a file when it is opened, and fetches it later.
+            return self.read() if self.exists() else None
+
     def read_bytes(self, limit: int) -> bytes:
         """Return a file's content. Raise `ValueError` if it has more than `limit` bytes."""
         with closing(self.system.open(self.path)) as stream:
@@ -64,10 +76,27 @@ class HadoopPath:
             raise ValueError(f"the file has more than {limit:,} bytes")
         return content
 
+    def qualified(self) -> str:
+        """Return the location with its scheme, which may be the session's default."""
+        return str(self.system.makeQualified(self.path).toString())
+
+    def creates_atomically(self) -> bool:
+        """Return whether only one of several simultaneous calls of `write_new` can succeed."""
+        return self.qualified().partition(":")[0] in _CREATING_ATOMICALLY or self._has_conditions()
+
+    def _has_conditions(self) -> bool:
+        return bool(self.system.hasPathCapability(self.path, _IF_ABSENT))
+
     def write_new(self, text: str) -> bool:
         """Create a small file; return False if it exists, and leave it as it is."""
         try:
-            self._write(text, overwrite=False)
+            if self._has_conditions():
+                # Otherwise S3A looks for the file in `create`, but writes it only in `close`.
+                builder = self.system.createFile(self.path).recursive().must(_IF_ABSENT, "true")
+                with closing(builder.build()) as stream:
+                    stream.write(text.encode())
+            else:
+                self._write(text, overwrite=False)
         except Py4JJavaError:
             if not self.system.exists(self.path):
                 raise

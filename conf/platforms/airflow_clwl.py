@@ -20,7 +20,7 @@ Set these environment variables:
 Each run loads the day before it. It waits up to six hours for CLWL_READY, or else for CLWL_PUTS, to
 exist. To correct a day, export it again and clear its run.
 
-Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
+Exit codes 1 (a verdict or a failed gate) and 2 (invalid input)
 fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
 """
 

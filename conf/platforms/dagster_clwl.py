@@ -20,7 +20,7 @@ Each run loads the day in its tag `day`, or else yesterday. It waits up to six h
 CLWL_READY, or else for CLWL_PUTS, to exist. To correct a day, export it again and re-execute its
 run.
 
-Exit codes 1 (a verdict or a failed gate) and 2 (invalid input, or another run has locked the lake)
+Exit codes 1 (a verdict or a failed gate) and 2 (invalid input)
 fail the run without a retry. Others are retried. The lake is maintained after a bad day too.
 """
 

@@ -87,14 +87,18 @@ def test_the_lakes_algorithm_cannot_be_changed(capsys, lake):
 @pytest.mark.slow
 @pytest.mark.fault(26)
 def test_following_ends_after_the_batch_in_hand(capsys, lake, monkeypatch):
-    def follow(_lake, _options, poll_seconds, stop, progress, _prepare):
+    def follow(_lake, _options, poll_seconds, stop, progress, around):
         assert poll_seconds == 0.5
         progress("routing", 0, 1)
-        yield RunSummary("one", messages=3, outcomes=3)
+        one = RunSummary("one", messages=3, outcomes=3)
+        around.finish(one)
+        yield one
         assert not stop()
         os.kill(os.getpid(), signal.SIGTERM)
         assert stop()
-        yield RunSummary("two", messages=4, outcomes=4)
+        two = RunSummary("two", messages=4, outcomes=4)
+        around.finish(two)
+        yield two
 
     monkeypatch.setattr(routing, "follow", follow)
     before = signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)

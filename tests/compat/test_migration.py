@@ -17,6 +17,7 @@ from support.kills.writes import killed_after
 from support.lakes.aged import grow_older
 from support.lakes.counted_progress import stored_progress
 from support.lakes.lake_rows import stored_rows
+from support.lakes.turns import another_writer
 from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
@@ -25,7 +26,6 @@ from clwl_spark.errors import LakeBusyError, LakeFormatError, LakeStateError
 from clwl_spark.lakehouse.migrations import runner
 from clwl_spark.lakehouse.migrations.format_11 import hop_rows
 from clwl_spark.lakehouse.migrations.replaced import remove_replaced
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.format import FORMAT
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import IN_LEDGER
@@ -102,14 +102,16 @@ def test_a_users_own_tables_are_not_taken_for_an_old_lake(spark, tmp_path):
     assert files_of(tmp_path) == files
 
 
-def test_a_migration_waits_for_the_lakes_lock(spark, tmp_path, monkeypatch):
+def test_a_migration_waits_for_the_lakes_lock(spark, tmp_path):
     folder = unpacked(RELEASES / "071c1c8c.tar.xz", tmp_path)
-    monkeypatch.setattr(runner, "PATIENCE", 0)
     files = files_of(folder)
-    with cw.lake(folder, spark=spark) as lake, one_runner(lake.tables):
-        with pytest.raises(LakeBusyError):
-            lake.upgrade()
-        assert files_of(folder) == files
+    with (
+        cw.lake(folder, spark=spark, settings={"job_wait": "1s"}) as lake,
+        another_writer(lake.tables),
+        pytest.raises(LakeBusyError),
+    ):
+        lake.upgrade()
+    assert files_of(folder) == files
 
 
 @pytest.mark.slow

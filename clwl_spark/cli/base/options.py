@@ -107,6 +107,7 @@ class TableAccess:
         needs: a table without which it has nothing to do. None if it creates what it needs,
             including a catalog's schema.
         scans: further tables that it only aggregates.
+        takes_own_turns: it takes the lake's turn and publishes by itself, as the daily job does.
     """
 
     reads: Collection[str] = field(default_factory=_topology_tables)
@@ -116,6 +117,7 @@ class TableAccess:
     scans_messages: bool = False
     needs: str | None = None
     scans: Sequence[str] = ()
+    takes_own_turns: bool = False
 
     def __or__(self, later: "TableAccess") -> "TableAccess":
         """Return the access of this command and a later one, which finds the tables it needs."""

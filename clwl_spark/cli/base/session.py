@@ -8,7 +8,7 @@ import gc
 import os
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -25,8 +25,9 @@ from clwl_spark.engines import (
 from clwl_spark.errors import MissingLakeError, UsageError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.lineage import reporting_lineage
-from clwl_spark.lakehouse.migrations.runner import require_current_format, upgrade_lake
+from clwl_spark.lakehouse.migrations.runner import lake_format, require_current_format, upgrade_lake
 from clwl_spark.lakehouse.route.engines.choose import RoutingWork, estimate_workload
+from clwl_spark.lakehouse.runs.lock import lake_turn
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.ownership import require_own_place
 from clwl_spark.lakehouse.store.places import require_executors
@@ -177,38 +178,43 @@ def in_session_copy(context: Context) -> Iterator[Context]:
 def command_scope(context: Context, name: str, tables: TableAccess) -> Iterator[None]:
     """Wrap a command: check the catalog schema, send OpenLineage events, then free cached rows.
 
-    If the command creates its own tables, a missing schema is created. If it writes to a lake of an
-    older format, that is upgraded first. The days that a writer has changed are published last.
+    If the command creates its own tables, a missing schema is created. A writer waits for its
+    turn, upgrades an older format first, and publishes the days that it has changed last.
 
     Raises:
         SetupError: the command writes, and Spark's executors lack this clwl or the lake's folders.
         MissingSchemaError: the catalog's schema does not exist and was not created.
+        LakeBusyError: the command writes, and another writer has not finished within `job_wait`.
         LakeFormatError: the lake's format is newer, or is older and the command only reads.
         ForeignTableError: the command writes, and a user's table has the name of one of the lake's.
     """
     lake, settings = context.lake, context.settings
     reads = (*tables.reads, *([tables.needs] if tables.needs else ()))
-    with releasing(), without_call_sites(), _collecting_rarely():
+    with releasing(), without_call_sites(), _collecting_rarely(), ExitStack() as turn:
         if tables.needs is None or tables.writes:
             require_executors(lake, routes=tables.routes)
         if settings.catalog:
             require_schema(lake.spark, settings.catalog, makes=tables.needs is None)
         if tables.needs is None or tables.writes:
             require_own_place(lake, tables.writes)
+        is_writer = tables.writes or tables.routes
+        if is_writer and not tables.takes_own_turns:
+            lake_format(lake)  # Taking the turn is a write, so an unusable lake is rejected first.
+            turn.enter_context(lake_turn(lake, settings))
         # The commands that read input store the zone themselves, once they have accepted it.
         if settings.time_zone and tables.writes and tables.needs and lake.exists(tables.needs):
             from clwl_spark.lakehouse.time_zone import CallZones
 
-            CallZones.of(context).remember(lake)
+            if not CallZones.of(context).stored:
+                with lake_turn(lake, settings):
+                    CallZones.of(context).remember(lake)
         with reporting_lineage(name, lake, reads) if settings.lineage else nullcontext():
             # `upgrade` reports what it does, and its dry run reads an older lake.
-            is_writer = tables.writes or tables.routes
             if name != "upgrade":
                 (upgrade_lake if is_writer else require_current_format)(context)
             with lake.as_one_command() if tables.writes else nullcontext():
                 yield
-                # The daily job has published before its report.
-                if tables.writes and name != "daily":
+                if tables.writes and not tables.takes_own_turns:
                     from clwl_spark.lakehouse.publish.publishing import publish
 
                     publish(context)

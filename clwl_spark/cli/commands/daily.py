@@ -353,7 +353,8 @@ class DailyOptions(Options):
             else None,
         )
         access = reduce(or_, (step.table_access() for step in steps if step))
-        return replace(access, is_much=access.is_much or bool(self.topology_table))
+        is_much = access.is_much or bool(self.topology_table)
+        return replace(access, is_much=is_much, takes_own_turns=True)
 
 
 def _report_writer(folder: Location) -> ReportWriter:

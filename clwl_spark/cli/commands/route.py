@@ -89,7 +89,13 @@ class RouteRunOptions(Options):
         if self.hops:
             check_hops(self.hops)
         writes = (*WRITTEN_BY_ROW, *(table.name for table in HOP_TABLES if self.hops != 0))
-        return TableAccess(writes=writes, routes=True, is_much=self.follow, needs=MESSAGES.name)
+        return TableAccess(
+            writes=writes,
+            routes=True,
+            is_much=self.follow,
+            needs=MESSAGES.name,
+            takes_own_turns=self.follow,
+        )
 
 
 def run(context: Context, options: RouteRunOptions) -> RouteResult:

@@ -62,7 +62,7 @@ class PublishedDays:
         return cls(days, mark.pending, inputs, mark.versions, mark.number)
 
     def write(self, lake: Lake) -> None:
-        """Store this record in place of the lake's. The caller holds the lake's lock."""
+        """Store this record in place of the lake's."""
         digests = {**self.inputs, **{f"{_DAY}{day}": text for day, text in self.days.items()}}
         number = read_mark(lake, PUBLISHED_MARKS).number + 1
         write_mark(lake, PUBLISHED_MARKS, Mark(self.versions, self.pending, number, digests))

@@ -11,7 +11,7 @@ The evidence is the snapshots and channel events. Times are in microseconds.
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import UTC, tzinfo
 from functools import partial
@@ -22,7 +22,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeBusyError, LakeStateError
+from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.backlogs.channels import (
     ChannelHistory,
     Crossings,
@@ -60,7 +60,6 @@ from clwl_spark.lakehouse.route.commit import write_endings
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.route.last_walk import take_plans
 from clwl_spark.lakehouse.route.stored_plans import store_plans
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.runs import is_running, newest_run
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import (
@@ -180,7 +179,7 @@ def release_backlogs(
 ) -> TimeRanges:
     """Bring the counts up to date, follow the messages that wait, and apply MQ's records.
 
-    This is left to another process that is routing the lake, or that resumes a killed run.
+    After a killed run, this is left to the command that resumes it.
 
     Args:
         exit_function: the workload exit. Nothing is followed unless the last run had the same.
@@ -197,11 +196,9 @@ def release_backlogs(
     # Without counts or a valid snapshot, there are no routed paths to follow.
     if not lake.exists(COUNT_MARKS.name) or not snapshot_catalog(lake).refs:
         return NEVER
-    # `one_runner` takes the lake's lock, and raises LakeBusyError if another process has it. The
-    # last two free the memory of the queries and checkpoints afterwards.
-    with suppress(LakeBusyError), one_runner(lake), queries_released(lake.spark), releasing():
+    # These free the memory of the queries and checkpoints afterwards.
+    with queries_released(lake.spark), releasing():
         return _update(lake, exit_function, announce)
-    return NEVER
 
 
 @contextmanager
@@ -241,7 +238,7 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
 
 
 def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRanges:
-    """Do the work of `release_backlogs`, while the caller holds the lake's lock."""
+    """Do the work of `release_backlogs`."""
     mark = read_mark(lake, HELD_MARKS)
     digests = evidence_digests(lake)
     # Read first, so that a concurrent commit stays outdated.

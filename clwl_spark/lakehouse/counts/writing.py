@@ -7,7 +7,6 @@ message is counted twice.
 """
 
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
@@ -17,9 +16,7 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeBusyError
 from clwl_spark.lakehouse.counts.recount import bucket_start, recount, whole_buckets
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import (
     Mark,
@@ -166,23 +163,18 @@ def _add_paths(lake: Lake, paths: DataFrame | pa.Table) -> None:
 
 
 def refresh_counts(lake: Lake) -> bool:
-    """Count the routed messages whose counts are missing or outdated; return whether any were.
-
-    That is left to another process if one is routing the lake.
-    """
+    """Count the routed messages whose counts are missing or outdated; return whether any were."""
     mark = read_mark(lake, COUNT_MARKS)
     is_routed = mark.versions or lake.count(OUTCOMES.name)
     if not (is_routed and lake.exists(OUTCOMES.name) and mark.outdated(lake)):
         return False
-    # `one_runner` takes the lake's lock, and raises LakeBusyError if another process has it.
-    with suppress(LakeBusyError), one_runner(lake):
-        lake.create(COUNT_TABLES)
-        replace_counts(lake, CountUpdate.begin(lake).outdated)
+    lake.create(COUNT_TABLES)
+    replace_counts(lake, CountUpdate.begin(lake).outdated)
     return True
 
 
 def replace_counts(lake: Lake, buckets: TimeRanges) -> None:
-    """Count some buckets again from the detail. The caller holds the lake's lock."""
+    """Count some buckets again from the detail."""
     if not buckets:
         return
     for times in _parts(lake, buckets):

@@ -31,7 +31,6 @@ from clwl_spark.lakehouse.events.periods import (
 )
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.journal import record_changed
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import record_stale
 from clwl_spark.lakehouse.store.lake import Lake
@@ -86,19 +85,18 @@ class TimelineUpdate:
 
     def write(self, lake: Lake) -> None:
         """Replace the patches. The mark's digest comes last, so a killed update is repeated."""
-        with exclusively(lake, PATIENCE):
-            if self.removed or self.added:
-                # A blank digest matches no evidence, so the timeline counts as out of date until
-                # the end.
-                _write_mark(lake, self.base, digest="")
-                remove_patches(lake, self.removed)
-                # A deleted patch can have had the same name, and routing would reuse its plans.
-                forget_plans(lake, [patch.snapshot_id for patch in self.added])
-                write_timeline(lake, self.base, self.added)
-            _announce_new_gaps(lake, self.base, self.gaps)
-            gaps = lake.arrow_rows(TIMELINE_GAPS.name, [(self.base, *gap) for gap in self.gaps])
-            lake.replace(TIMELINE_GAPS.name, gaps, c.SNAPSHOT_ID, [self.base])
-            _write_mark(lake, self.base, self.digest)
+        if self.removed or self.added:
+            # A blank digest matches no evidence, so the timeline counts as out of date until
+            # the end.
+            _write_mark(lake, self.base, digest="")
+            remove_patches(lake, self.removed)
+            # A deleted patch can have had the same name, and routing would reuse its plans.
+            forget_plans(lake, [patch.snapshot_id for patch in self.added])
+            write_timeline(lake, self.base, self.added)
+        _announce_new_gaps(lake, self.base, self.gaps)
+        gaps = lake.arrow_rows(TIMELINE_GAPS.name, [(self.base, *gap) for gap in self.gaps])
+        lake.replace(TIMELINE_GAPS.name, gaps, c.SNAPSHOT_ID, [self.base])
+        _write_mark(lake, self.base, self.digest)
 
 
 def _announce_new_gaps(lake: Lake, base: str, gaps: Sequence[Gap]) -> None:
@@ -247,19 +245,15 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
     """
     if not (_has_evidence(lake) and lake.exists(SNAPSHOTS.name)):
         return []
-    # Usually nothing is outdated, so the lock is taken only after a first check.
-    if not any(_outdated(lake, stored_events(lake))):
-        return []
-    with exclusively(lake, PATIENCE):
-        events = stored_events(lake)
-        updates = []
-        for period in _outdated(lake, events):
-            update = plan_timeline(lake, period, events)
-            may_remove_patches_in_use = update.removed and is_running(lake)
-            if not may_remove_patches_in_use:
-                update.write(lake)
-                updates.append(update)
-        return updates
+    events = stored_events(lake)
+    updates = []
+    for period in _outdated(lake, events):
+        update = plan_timeline(lake, period, events)
+        may_remove_patches_in_use = update.removed and is_running(lake)
+        if not may_remove_patches_in_use:
+            update.write(lake)
+            updates.append(update)
+    return updates
 
 
 def _has_evidence(lake: Lake) -> bool:

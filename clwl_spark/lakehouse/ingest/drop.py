@@ -8,7 +8,6 @@ from typing import Final
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.events.timelines import remove_patches
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.staleness import dropped_reason, record_change, stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.listing import (
@@ -62,26 +61,24 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
     if not patches:
         require_no_later_patches(lake, snapshot_id)
 
-    # The lake's lock keeps a routing run from starting to use the snapshot meanwhile.
-    with exclusively(lake, PATIENCE):
-        runs = lake.in_memory(RUNS.name).to_pylist()
-        if any(snapshot_id in run_snapshots(lake, run) for run in runs if not run["finished_at"]):
-            raise LakeStateError(
-                f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
-                "nothing was deleted. Run `clwl route` to finish it first."
-            )
-        remove_patches(lake, patches)
-        stale_since = _stale_since(lake, snapshot_id)
-        if stale_since is not None:
-            record_change(lake, ChangeKind.STALE, stale_since, dropped_reason(snapshot_id))
+    runs = lake.in_memory(RUNS.name).to_pylist()
+    if any(snapshot_id in run_snapshots(lake, run) for run in runs if not run["finished_at"]):
+        raise LakeStateError(
+            f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
+            "nothing was deleted. Run `clwl route` to finish it first."
+        )
+    remove_patches(lake, patches)
+    stale_since = _stale_since(lake, snapshot_id)
+    if stale_since is not None:
+        record_change(lake, ChangeKind.STALE, stale_since, dropped_reason(snapshot_id))
 
-        tables = [TABLES[name] for name in DROPPED_FROM if lake.exists(name)]
-        lake.create(tables)  # Another program may have created them without optional columns.
-        # Quarantine it and mark it as DROPPED first, so that nothing uses what a killed drop
-        # leaves.
-        withdraw(lake, frozenset({snapshot_id}), DROPPED)
-        for table in tables:
-            lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
+    tables = [TABLES[name] for name in DROPPED_FROM if lake.exists(name)]
+    lake.create(tables)  # Another program may have created them without optional columns.
+    # Quarantine it and mark it as DROPPED first, so that nothing uses what a killed drop
+    # leaves.
+    withdraw(lake, frozenset({snapshot_id}), DROPPED)
+    for table in tables:
+        lake.delete(table.name, c.SNAPSHOT_ID, snapshot_id)
     return list(derived_snapshots(lake, snapshot_id))
 
 

@@ -23,7 +23,6 @@ from clwl_spark.lakehouse.job.summary import Summary
 from clwl_spark.lakehouse.job.validate import GateRequest, check_assertions_again
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.runs.journal import Changes
-from clwl_spark.lakehouse.runs.lock import PATIENCE
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import NOTHING_ROUTED, Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.failures import FailureStatus
@@ -78,9 +77,7 @@ def publish_job(
         doubts = map(finding_of_doubt, summary.period_doubts)
         found = summary.found._replace(findings=[*summary.found.findings, *doubts])
     feed = delivery.feed if delivery else None
-    publish_verdicts(
-        context, JobFindings(feed, judged.span, found, result.choice_changes), PATIENCE
-    )
+    publish_verdicts(context, JobFindings(feed, judged.span, found, result.choice_changes))
 
 
 def _check_other_days(context: Context, gates: GateRequest, changed: TimeRanges) -> None:

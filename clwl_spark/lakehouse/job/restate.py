@@ -11,7 +11,6 @@ from clwl_spark.lakehouse.job.route import prepare_routing, restate_with_new_put
 from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.restate.restate import Restatement, mark_late_loads, preview
 from clwl_spark.lakehouse.route.hops.coverage import kept_hop_limit
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.stored import refresh_doubts, store_doubts
 from clwl_spark.lakehouse.views.stored import update_stored_views
@@ -85,7 +84,7 @@ def restate_and_compact(context: Context, earlier: Restatement) -> RestateResult
     """
     result = restate_lake(context)
     result = replace(result, restatement=earlier.followed_by(result.restatement))
-    publish_traffic(context.lake, context.settings.exit, patience=PATIENCE)
+    publish_traffic(context.lake, context.settings.exit)
     for table in _READ_WHOLE:
         context.lake.backend.compact_small_files(table.name)
     # The views in a catalog may lack columns that this release has added.
@@ -102,9 +101,8 @@ def restate_lake(
         done = preview(lake, since)
     else:
         options = replace(prepare_routing(context), hops=kept_hop_limit(lake))
-        with exclusively(lake, PATIENCE):
-            mark_late_loads(lake)
-            _, done = restate_with_new_puts(context, options, since)
+        mark_late_loads(lake)
+        _, done = restate_with_new_puts(context, options, since)
     result = RestateResult(lake.root, dry_run, done)
     structlog.get_logger().info(
         "restated", dry_run=dry_run, since=result.since, messages=done.messages

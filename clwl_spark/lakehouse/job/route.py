@@ -9,6 +9,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import structlog
@@ -41,7 +42,7 @@ from clwl_spark.lakehouse.route.hops.coverage import (
 from clwl_spark.lakehouse.route.outdated_plans import apply_exit
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.journal import open_journal
-from clwl_spark.lakehouse.runs.lock import exclusively
+from clwl_spark.lakehouse.runs.lock import lake_turn
 from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.staleness import ROUTED_LATE, StaleCause, stale_causes
 from clwl_spark.lakehouse.stored_snapshots.listing import (
@@ -159,21 +160,19 @@ def _route(
 ) -> tuple[RunSummary, Restatement]:
     """Route the new messages, in one run with the past ones if those are known to be stale."""
     lake = context.lake
-    # A load that replaces puts must not get between the look at the lake and the run.
-    with exclusively(lake):
-        open_record(lake)
-        # Puts that are older than the first capture get a copy of it as their snapshot.
-        is_served = serve_earlier_puts(lake)
-        if is_daily:
-            mark_late_loads(lake)
-        # `route` can run every few minutes, and must not repeat the day for each put out of order.
-        is_stale = any(is_daily or cause.reason != ROUTED_LATE for cause in stale_causes(lake))
-        result = _restate_if_waiting(context, options) if is_stale else None
-        if result is None and options.hops:
-            result = route_with_hops(lake, options, options.hops, context.progress), Restatement()
-        result = result or (run.route(lake, options, context.progress), Restatement())
-        if not is_served:  # A killed run had to finish first.
-            serve_earlier_puts(lake)
+    open_record(lake)
+    # Puts that are older than the first capture get a copy of it as their snapshot.
+    is_served = serve_earlier_puts(lake)
+    if is_daily:
+        mark_late_loads(lake)
+    # `route` can run every few minutes, and must not repeat the day for each put out of order.
+    is_stale = any(is_daily or cause.reason != ROUTED_LATE for cause in stale_causes(lake))
+    result = _restate_if_waiting(context, options) if is_stale else None
+    if result is None and options.hops:
+        result = route_with_hops(lake, options, options.hops, context.progress), Restatement()
+    result = result or (run.route(lake, options, context.progress), Restatement())
+    if not is_served:  # A killed run had to finish first.
+        serve_earlier_puts(lake)
     return result
 
 
@@ -195,10 +194,7 @@ def _restate_if_waiting(
 def restate_with_new_puts(
     context: Context, options: RouteOptions, since: datetime | None = None
 ) -> tuple[RunSummary, Restatement]:
-    """Give the puts that were loaded late a put_seq in the order of their times, and restate.
-
-    The caller holds the lock, or a load in between would lose its mark without getting new numbers.
-    """
+    """Give the puts that were loaded late a put_seq in the order of their times, and restate."""
     renumber_late(context.lake, since)
     return restate(context.lake, options, since, context.progress, applies_events=True)
 
@@ -269,16 +265,17 @@ def follow_lake(
         hops: as for `route_lake`.
         reported: quarantined snapshots that need no further warning.
     """
-    options = prepare_routing(context)
     lake = context.lake
-    hops = kept_hop_limit(lake) if hops is None else hops
     progress = context.progress
-    if hops:
-        options = prepare_hops(lake, options, hops)
-        # If messages are waiting, the hops that earlier ones lack are added after their run.
-        if count_backlog(lake) == 0:
-            complete_paths(lake, options, progress)
-            publish_single_messages(lake)
+    with lake_turn(lake, context.settings):
+        options = prepare_routing(context)
+        hops = kept_hop_limit(lake) if hops is None else hops
+        if hops:
+            options = prepare_hops(lake, options, hops)
+            # If messages are waiting, the hops that earlier ones lack are added after their run.
+            if count_backlog(lake) == 0:
+                complete_paths(lake, options, progress)
+                publish_single_messages(lake)
     poll = context.settings.poll.total_seconds()
 
     def prepare() -> RunSummary | None:
@@ -297,7 +294,10 @@ def follow_lake(
         publisher.publish_if_due()
         return stop()
 
-    for summary in run.follow(lake, options, poll, publish_or_stop, progress, prepare):
+    results: list[RouteResult] = []
+
+    def finish(summary: RunSummary) -> None:
+        nonlocal reported
         publisher.has_changes = True
         with queries_released(lake.spark), releasing():
             structlog.get_logger().info("routed", **summary.to_json())
@@ -308,11 +308,18 @@ def follow_lake(
             reported = warn_of_quarantined(context, reported)
             stale_check.run_if_due(has_late_puts=bool(summary.out_of_order))
             publish_single_messages(lake)
+        results.append(RouteResult(routed, reported, stale_check.causes, hops=hops))
+
+    # A busy lake is tried again at the next poll, so that `stop` is still called meanwhile.
+    turn = partial(lake_turn, lake, context.settings, waits=False)
+    around = run.AroundRun(turn, prepare, finish)
+    for _ in run.follow(lake, options, poll, publish_or_stop, progress, around):
         try:
-            yield RouteResult(routed, reported, stale_check.causes, hops=hops)
-        except GeneratorExit:  # The caller has left its loop, so the command does not end as usual.
-            publish(context)
+            yield results.pop()
+        except GeneratorExit:  # The caller has left its loop.
+            publisher.publish()
             raise
+    publisher.publish()
 
 
 @dataclass(slots=True)
@@ -325,9 +332,15 @@ class _Publisher:
 
     def publish_if_due(self) -> None:
         if self.has_changes and time.monotonic() - self.published_at >= _PUBLISH_SECONDS:
-            publish(self.context)
+            self.publish()
+
+    def publish(self) -> None:
+        """Publish now, unless another command has the turn. That one publishes when it ends."""
+        context = self.context
+        with suppress(LakeBusyError), lake_turn(context.lake, context.settings, waits=False):
+            publish(context)
             self.has_changes = False
-            self.published_at = time.monotonic()
+        self.published_at = time.monotonic()
 
 
 class _StaleCheck:
@@ -348,7 +361,7 @@ class _StaleCheck:
     def run_if_due(self, *, has_late_puts: bool) -> None:
         """Add missing hops and warn of stale results, after late puts or else once a minute."""
         if has_late_puts or time.monotonic() - self._checked_at >= _STALE_CHECK_SECONDS:
-            with suppress(LakeBusyError, UncheckedSnapshotError):  # The next check retries.
+            with suppress(UncheckedSnapshotError):  # The next check retries.
                 complete_paths(self._context.lake, self._options, self._context.progress)
             self.causes = _warn_if_stale(self._context, self.causes)
             self._checked_at = time.monotonic()

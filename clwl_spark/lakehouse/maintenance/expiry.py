@@ -1,7 +1,6 @@
 """Expire the rows of old puts and keep what routing needs to continue."""
 
 from collections.abc import Sequence
-from contextlib import nullcontext
 from datetime import UTC, datetime, tzinfo
 from typing import Final
 
@@ -14,7 +13,6 @@ from clwl_spark.lakehouse.counts.writing import CountUpdate
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.intake.stream import with_new_keys
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import (
     delete_changes,
@@ -77,17 +75,15 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
     """Delete the messages put before a time, with their results; return the row counts by table.
 
     Raises:
-        LakeBusyError: a routing run did not finish in time.
         LakeStateError: later outcomes still depend on those puts.
     """
-    with nullcontext() if dry_run else exclusively(lake, PATIENCE):
-        tables = filter(lake.exists, _EXPIRED_BY)
-        counts = without_empty({name: _rows_before(lake, name, before).count() for name in tables})
+    tables = filter(lake.exists, _EXPIRED_BY)
+    counts = without_empty({name: _rows_before(lake, name, before).count() for name in tables})
 
-        if counts:
-            _require_routed(lake, before)
-            if not dry_run:
-                _delete_before(lake, list(counts), before)
+    if counts:
+        _require_routed(lake, before)
+        if not dry_run:
+            _delete_before(lake, list(counts), before)
     return counts
 
 

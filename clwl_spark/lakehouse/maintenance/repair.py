@@ -26,7 +26,6 @@ from clwl_spark.lakehouse.route.engines.embedded import EmbeddedEngine, Embedded
 from clwl_spark.lakehouse.route.engines.plans import FactsCache
 from clwl_spark.lakehouse.route.engines.workers import workers
 from clwl_spark.lakehouse.route.run import WRITTEN
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.progress import (
     BATCH,
     NO_BATCH,
@@ -99,7 +98,7 @@ def repair(lake: Lake, options: RouteOptions, on_progress: OnProgress) -> list[R
     why = why_not_embedded(lake)
     if why:
         raise EngineError(f"lake {lake.root} cannot be repaired: {why}; {_RESTORE}")
-    with one_runner(lake), workers() as pool:
+    with workers() as pool:
         lost = find_losses(lake)
         engine = EmbeddedEngine(pool, FactsCache())
         reroute = partial(_reroute, lake, engine, options, on_progress)

@@ -3,7 +3,7 @@
 A lake stores its format as a property. Every command checks it first: a writer upgrades an older
 lake, and a reader fails. Read `runner.py` first.
 
-- `runner`: checks the format, and runs the migrations under the lake's lock.
+- `runner`: checks the format, and runs the migrations in the lake's turn.
 - `upgrade`: what a step works with, and how it rewrites rows.
 - `replaced`: the tables that a migration has replaced, which `clwl maintain` removes.
 - `format_11`: the steps from any of the formats 1 to 10, which stored no number.

@@ -9,7 +9,7 @@ import structlog
 from clwl_spark.errors import LakeFormatError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.migrations.upgrade import UNNUMBERED, Upgrade, lost_ledger_error
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
+from clwl_spark.lakehouse.runs.lock import lake_turn
 from clwl_spark.lakehouse.store.creation import has_log
 from clwl_spark.lakehouse.store.format import FORMAT, FORMAT_PROPERTY
 from clwl_spark.lakehouse.store.lake import Lake
@@ -96,15 +96,15 @@ def upgrade_lake(context: Context) -> Upgrade:
 
     Raises:
         LakeFormatError: a later release has written the lake.
-        LakeBusyError: another process is routing or upgrading it.
+        LakeBusyError: another process is writing to it.
     """
     upgrade = Upgrade(context.for_all_time())
     lake = upgrade.lake
     if lake_format(lake) == FORMAT:
         return upgrade
 
-    with exclusively(lake, PATIENCE):
-        # The process that had the lock may have done the work.
+    with lake_turn(lake, context.settings):
+        # The process that had the turn may have done the work.
         for number in range(lake_format(lake) + 1, FORMAT + 1):
             structlog.get_logger().info("upgrading", lake=lake.root, to_format=number)
             steps: Sequence[Callable[[Upgrade], None]] = import_module(MIGRATIONS[number]).STEPS

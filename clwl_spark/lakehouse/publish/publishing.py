@@ -7,7 +7,6 @@ what a killed one has begun. Only the many days of a migration take several comm
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
 from dataclasses import replace
 from datetime import date
 from typing import Final
@@ -16,7 +15,6 @@ import pyarrow as pa
 import pyarrow.csv
 import xxhash
 
-from clwl_spark.errors import LakeBusyError
 from clwl_spark.lakehouse.answers.days import day_of, days_within, times_of_days, whole_days
 from clwl_spark.lakehouse.answers.final_counts import derive_final_counts
 from clwl_spark.lakehouse.answers.host_shares import DayShares
@@ -29,7 +27,6 @@ from clwl_spark.lakehouse.counts.writing import refresh_counts
 from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.findings.marks import mark_days_due
 from clwl_spark.lakehouse.publish.single_messages import publish_single_messages
-from clwl_spark.lakehouse.runs.lock import exclusively
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import expired_before
 from clwl_spark.lakehouse.store.lake import Lake
@@ -64,18 +61,12 @@ DayRows = Mapping[Table, pa.Table]
 
 
 def publish(context: Context) -> None:
-    """Bring all published tables up to date, `verdicts` last. Every command that writes ends so.
-
-    If another process has the lake's lock, that one does it when it ends.
-    """
+    """Bring all published tables up to date, `verdicts` last. Every command that writes ends so."""
     publish_traffic(context.lake, context.settings.exit)
-    with suppress(LakeBusyError):
-        publish_verdicts(context)
+    publish_verdicts(context)
 
 
-def publish_traffic(
-    lake: Lake, exit_function: str, *, patience: float = 0.0, as_it_is: bool = False
-) -> None:
+def publish_traffic(lake: Lake, exit_function: str, *, as_it_is: bool = False) -> None:
     """Replace the outdated days in the tables that follow from the counts, and mark verdicts due.
 
     The daily job calls this before its gates, and publishes the verdicts after them.
@@ -84,21 +75,13 @@ def publish_traffic(
 
     Args:
         exit_function: the workload exit, with which any outdated waits are followed again.
-        patience: the seconds to wait for the lake's lock. With 0, a busy lake is left as it is.
         as_it_is: also publish incomplete days, because they have no old rows to keep.
     """
     lake = replace(lake, span=ALL_TIME)
     lake.look_again()
     if not (lake.is_stored and _has_had_puts(lake)):
         return
-    with ExitStack() as stack:
-        try:
-            stack.enter_context(exclusively(lake, patience))
-        except LakeBusyError:
-            if patience:
-                raise
-            return
-        stack.enter_context(lake.remembering_looks())
+    with lake.remembering_looks():
         incomplete = _complete_results(lake, exit_function)
         if not incomplete:
             publish_single_messages(lake)

@@ -4,8 +4,8 @@ A restatement is a batch like any other, with a row in `runs`, so any run resume
 It starts from `saved_states`, and replaces a `Period` of the results. Adding hops to messages that
 were routed without them is a restatement too, because forwarded puts change later choices.
 It takes in the messages that wait to be routed, so that a corrected day is routed once, and is
-never stored next to the one that it replaces. `restate` in `lakehouse/derived.py` takes the lock
-and calls this module.
+never stored next to the one that it replaces. `restate` in `lakehouse/derived.py` calls this
+module.
 
 A *straggler* is a put that is dated before the period, but that its sender routed after the state
 from which it starts again.
@@ -188,7 +188,7 @@ def mark_late_loads(lake: Lake) -> None:
 def route_stale_puts(lake: Lake, request: RestateRequest, progress: OnProgress) -> Restatement:
     """Route past messages again with the waiting ones, and replace their stored results.
 
-    The caller holds the lock, has finished any killed run, and routes what is still waiting after.
+    The caller has finished any killed run, and routes what is still waiting after.
     """
     if not lake.count(RUNS.name):  # No result can be stale yet.
         delete_changes(lake, recorded_changes(lake, *request.clears))

@@ -17,7 +17,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.runs.horizon import horizon
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.runs import newest_run
 from clwl_spark.lakehouse.runs.staleness import first_midnight_from, record_stale
 from clwl_spark.lakehouse.store.lake import Lake
@@ -71,7 +70,7 @@ def apply_exit(lake: Lake, options: RouteOptions) -> None:
     if (lake.read_property(_EXIT, is_fresh=True) or last_exit or "") == wanted:
         return
 
-    with exclusively(lake, PATIENCE), releasing():
+    with releasing():
         if lake.exists(ROUTE_PLANS.name):
             # After a kill, the next run must plan again even if it has the earlier exit.
             lake.write_property(_EXIT, _MIXED)

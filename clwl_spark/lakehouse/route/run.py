@@ -17,7 +17,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial, reduce
 from operator import itemgetter
@@ -66,7 +66,6 @@ from clwl_spark.lakehouse.runs.intake.stream import (
     unreadable_messages,
     with_checkpoint_by_key,
 )
-from clwl_spark.lakehouse.runs.lock import exclusively, one_runner
 from clwl_spark.lakehouse.runs.progress import (
     is_all_routed,
     is_checkpoint_lost,
@@ -259,27 +258,26 @@ def _route_all(call: _Call) -> RunSummary:
 
 
 def _route_batch(call: _Call, adjust: Callable[[Run], Run] | None = None) -> tuple[Run, RunSummary]:
-    """Route and store one batch of messages under the lock; return the run and its counts.
+    """Route and store one batch of messages; return the run and its counts.
 
     A killed run's batch is resumed first. `adjust` changes a new run before it starts.
     """
-    with one_runner(call.lake):
-        require_no_losses(call.lake, may_write=True)
-        options = call.options
-        wanted = with_stated_handles(call.lake, options.wanted)
-        run = begin_run(call.lake, wanted, options.duplicates, only_checked=options.only_checked)
-        # Only a restatement adjusts its run, and it cannot take over another run's batch.
-        if adjust is not None and run.resumed:
-            raise lake_busy_error(call.lake)
-        structlog.contextvars.bind_contextvars(run_id=run.run_id)
-        with releasing():
-            summary = _route_with_engine(call, run if adjust is None else adjust(run))
-        # The batch ID is None if there was nothing to route.
-        if summary.batch_id is not None:
-            # Keep these tables' files few, because the next run opens all of them. It cannot skip
-            # any by their statistics, as plan IDs are hashes.
-            for table in (ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
-                call.lake.backend.compact_small_files(table.name)
+    require_no_losses(call.lake, may_write=True)
+    options = call.options
+    wanted = with_stated_handles(call.lake, options.wanted)
+    run = begin_run(call.lake, wanted, options.duplicates, only_checked=options.only_checked)
+    # Only a restatement adjusts its run, and it cannot take over another run's batch.
+    if adjust is not None and run.resumed:
+        raise lake_busy_error(call.lake)
+    structlog.contextvars.bind_contextvars(run_id=run.run_id)
+    with releasing():
+        summary = _route_with_engine(call, run if adjust is None else adjust(run))
+    # The batch ID is None if there was nothing to route.
+    if summary.batch_id is not None:
+        # Keep these tables' files few, because the next run opens all of them. It cannot skip
+        # any by their statistics, as plan IDs are hashes.
+        for table in (ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
+            call.lake.backend.compact_small_files(table.name)
     return run, summary
 
 
@@ -501,19 +499,36 @@ def _add_summaries(earlier: RunSummary, later: RunSummary) -> RunSummary:
     )
 
 
+@dataclass(frozen=True, slots=True)
+class AroundRun:
+    """What the caller of `follow` does with each run.
+
+    Attributes:
+        turn: is held during the run and the two other calls.
+        prepare: called before it. It returns a summary if it has routed the messages itself.
+        finish: called after a run that had messages.
+    """
+
+    turn: Callable[[], AbstractContextManager[None]] = nullcontext
+    prepare: Callable[[], RunSummary | None] = lambda: None
+    finish: Callable[[RunSummary], None] = lambda _: None
+
+
+_ONLY_ROUTING: Final = AroundRun()
+
+
 def follow(
     lake: Lake,
     options: RouteOptions,
     poll_seconds: float,
     stop: Callable[[], bool],
     progress: OnProgress | None = None,
-    prepare: Callable[[], RunSummary | None] = lambda: None,
+    around: AroundRun = _ONLY_ROUTING,
 ) -> Iterator[RunSummary]:
     """Route new messages until `stop` returns true, and yield a summary of each run that had any.
 
     Each run reads the snapshots again, so a new one counts from its `valid_from` on. A run that
-    conflicts with another writer or a restatement is resumed at the next poll. `prepare` is called
-    before each run, under its lock. It returns a summary if it has routed the messages itself.
+    does not get its turn, or conflicts with another writer, is tried again at the next poll.
     """
     lake.expect("messages")
     routed_version = None
@@ -524,14 +539,15 @@ def follow(
             version = table_states(lake, ["messages"]) or lake.version("messages")
             if version != routed_version:
                 try:
-                    with exclusively(lake):
-                        summary = prepare() or _prepare_and_run(
+                    with around.turn():
+                        summary = around.prepare() or _prepare_and_run(
                             lake, options, progress, facts_cache, pool, _route_all
                         )
-                except (OtherWriterError, LakeBusyError, UncheckedSnapshotError) as error:
-                    # A lake that is busy from the start probably has a second `route --follow`.
-                    if routed_version is None and isinstance(error, LakeBusyError):
-                        raise
+                        if summary.batch_id is not None:
+                            around.finish(summary)
+                except LakeBusyError as error:
+                    structlog.get_logger().info("waiting", why=str(error))
+                except (OtherWriterError, UncheckedSnapshotError) as error:
                     why = f"another process wrote to the lake, so routing will retry ({error})"
                     structlog.get_logger().warning("again", why=why)
                 else:

@@ -14,7 +14,6 @@ import pyarrow.parquet as pq
 
 from clwl_spark.errors import InputError, LakeStateError, UsageError
 from clwl_spark.lakehouse.route.run import WRITTEN
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.runs.progress import BATCH, NO_BATCH, require_no_losses, state_batch_id
 from clwl_spark.lakehouse.runs.runs import (
     RUNNING,
@@ -181,29 +180,28 @@ def import_routing_state(
     states = {qmgr: _without_span(payload, qmgr) for qmgr, payload in states_in(table).items()}
     # Create the tables that routing writes, as the lake may never have been routed.
     lake.create(WRITTEN)
-    with one_runner(lake):
-        semantics = run_semantics(metadata)
-        last_run = newest_run(lake)
-        old_states = states_in(current_state_rows(lake))
-        _require_same_semantics(lake, last_run, semantics, wanted)
-        if not replace and (last_run is not None or old_states):
-            qmgrs = counted(len(old_states), "queue manager")
-            raise LakeStateError(
-                f"lake {lake.root} has routing state for {qmgrs} already: use --replace to "
-                "overwrite it, or import into a lake that was never routed"
-            )
-        batch_id = NO_BATCH
-        if last_run is not None:
-            _require_finished_run(lake, last_run)
-            require_no_losses(lake)
-            batch_id = state_batch_id(lake)
-            # Spark's checkpoint and the saved states belong to the history that is being replaced.
-            detach_checkpoint(lake, last_run)
-            lake.delete_period(SAVED_STATES.name, None)
-        _replace_states(lake, ROUTER_MEMORY.name, state_rows(lake, batch_id, states), old_states)
-        _replace_states(lake, BALANCE_HISTORY.name, history_rows(lake, states), old_states)
-        # Record the first batch that starts from these states, and their semantics.
-        mark_imported(lake, semantics, batch_id + 1)
+    semantics = run_semantics(metadata)
+    last_run = newest_run(lake)
+    old_states = states_in(current_state_rows(lake))
+    _require_same_semantics(lake, last_run, semantics, wanted)
+    if not replace and (last_run is not None or old_states):
+        qmgrs = counted(len(old_states), "queue manager")
+        raise LakeStateError(
+            f"lake {lake.root} has routing state for {qmgrs} already: use --replace to "
+            "overwrite it, or import into a lake that was never routed"
+        )
+    batch_id = NO_BATCH
+    if last_run is not None:
+        _require_finished_run(lake, last_run)
+        require_no_losses(lake)
+        batch_id = state_batch_id(lake)
+        # Spark's checkpoint and the saved states belong to the history that is being replaced.
+        detach_checkpoint(lake, last_run)
+        lake.delete_period(SAVED_STATES.name, None)
+    _replace_states(lake, ROUTER_MEMORY.name, state_rows(lake, batch_id, states), old_states)
+    _replace_states(lake, BALANCE_HISTORY.name, history_rows(lake, states), old_states)
+    # Record the first batch that starts from these states, and their semantics.
+    mark_imported(lake, semantics, batch_id + 1)
     return TransferredState(
         str(file), **semantics.to_json(), queue_managers=len(states), replaced=len(old_states)
     )

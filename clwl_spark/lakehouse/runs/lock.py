@@ -1,271 +1,198 @@
-"""Allow one routing run, and one daily job, at a time on a lake.
+"""Let the writers of a lake take turns.
 
-A run's claim in the ledger guarantees that no message is lost or doubled. This module only
-distinguishes a live run from a killed one. In a local folder it takes the system's lock on the
-folder `runs`, which ends with the process. A daily job locks the lake's own folder.
+The turn is a lease. Its holder is recorded by a conditional write (`turn_records`), and then gives
+a sign of life at intervals. A waiting process that sees none for a while takes the turn over, again
+conditionally. No two clocks are compared, and nobody has to delete anything after a kill.
 
-Object stores and catalogs have no locks, so there a run rewrites a small heartbeat file. Whoever
-finds one watches it: if it does not change, its run was killed. No two clocks are compared, and
-nobody has to delete the file by hand.
+A holder that was only paused may have lost the turn, so it checks the record before each write.
 """
 
-import errno
 import fcntl
 import os
 import socket
 import time
 import uuid
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Final
 
 import structlog
 
-from clwl_spark.errors import LakeBusyError, StorageError
-from clwl_spark.lakehouse.runs.runs import lake_busy_error
-from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.spark.files import HadoopPath, hadoop_path
-from clwl_spark.spark.filesystem import files
-from clwl_spark.spark.filesystem.locations import is_store, is_uri, join_path
-from clwl_spark.spark.java_errors import Py4JError
+from clwl_spark.errors import ClwlError, LakeBusyError
+from clwl_spark.lakehouse.runs.turn_records import (
+    FAULTS,
+    TURN_PROPERTY,
+    DirectPath,
+    TurnInFiles,
+    TurnInLedger,
+    TurnRecord,
+    turn_folder,
+    unwritable_error,
+)
+from clwl_spark.lakehouse.store.lake import Lake, checking_writes
+from clwl_spark.settings import Settings
 from clwl_spark.spark.signals import repeating_in_background
-from clwl_spark.tables import RUNS
 
-BEAT_SECONDS: Final = 2.0
-"""The time between beats. Stores report a file's time only to the second."""
-SILENT_BEATS: Final = 5
-"""A run that misses this many beats is considered killed."""
-_CHECKS_PER_BEAT: Final = 4
-_FAULTS: Final = (OSError, StorageError, Py4JError)
+_LOCK_RETRY_SECONDS: Final = 0.05
+_BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
+_HELD: Final[ContextVar[frozenset[str]]] = ContextVar("lakes whose turn it is", default=frozenset())
 
 
-@dataclass(frozen=True, slots=True)
-class DirectPath:
-    """A file that this process reaches without Spark, with the methods of a `HadoopPath`."""
+@dataclass(slots=True)
+class _Wait:
+    """A wait for the turn, which ends with an error if a writer is still alive at the deadline."""
 
-    file: str
+    lake: Lake
+    deadline: float
+    is_announced: bool = False
 
-    def fingerprint(self) -> tuple[object, ...] | None:
-        return files.fingerprint(self.file)
+    def for_live_writer(self, holder: str) -> None:
+        """Note that a writer is known to be alive. `holder` begins with a line that names it."""
+        writer = holder.partition("\n")[0] or "another process"
+        if time.monotonic() >= self.deadline:
+            raise LakeBusyError(
+                f"lake {self.lake.root} is being written by {writer}. Run the command again when "
+                "that has finished, or raise the setting job_wait"
+            )
+        self.announce(f"waiting for {writer}, which is writing to lake {self.lake.root}")
 
-    def write_new(self, text: str) -> bool:
-        if is_store(self.file):
-            return files.write_new(self.file, text)
-        # `files.write_new` would use a hard link, which a platform's volume does not support.
-        try:
-            with Path(self.file).open("x", encoding="utf-8") as new:
-                new.write(text)
-        except FileExistsError:
-            return False
-        return True
-
-    def write_over(self, text: str) -> None:
-        files.write_over(self.file, text)
-
-    def delete(self) -> None:
-        files.delete_file(self.file)
-
-
-def is_another_alive(file: DirectPath | HadoopPath) -> bool:
-    """Return whether another routing process is alive, judging by its heartbeat file.
-
-    If none is, this process takes the file over. After a kill, that takes `SILENT_BEATS` heartbeat
-    intervals. An inaccessible file counts as no process. That is safe, because Delta's transactions
-    still keep two runs from storing the same batch.
-    """
-    try:
-        if file.write_new(_beat_text()):
-            return False
-        # The file exists, so watch whether its owner still rewrites it.
-        before = file.fingerprint()
-        after = None if before is None else _wait_for_beat(file, before)
-        # The owner has finished and deleted the file. Another process may create it first.
-        if after is None:
-            return not file.write_new(_beat_text())
-        if after != before:
-            return True
-        structlog.get_logger().info("heartbeat", silent_seconds=SILENT_BEATS * BEAT_SECONDS)
-        file.write_over(_beat_text())
-    except _FAULTS as error:
-        structlog.get_logger().info("heartbeat", not_written=type(error).__name__)
-    return False
-
-
-def _wait_for_beat(
-    file: DirectPath | HadoopPath, before: tuple[object, ...]
-) -> tuple[object, ...] | None:
-    """Wait for a heartbeat file to change, up to a timeout, and return its fingerprint.
-
-    `before` is its fingerprint so far, which is also the result after a timeout. None means that
-    the file was deleted.
-    """
-    for _ in range(SILENT_BEATS * _CHECKS_PER_BEAT):
-        time.sleep(BEAT_SECONDS / _CHECKS_PER_BEAT)
-        now = file.fingerprint()
-        if now != before:
-            return now
-    return before
-
-
-@contextmanager
-def beating(file: DirectPath | HadoopPath) -> Iterator[None]:
-    """Signal that routing is alive by rewriting a heartbeat file during a `with` block.
-
-    Failures are ignored, and the file is deleted afterwards.
-    """
-    try:
-        with repeating_in_background(lambda: file.write_over(_beat_text()), BEAT_SECONDS, _FAULTS):
-            yield
-    finally:
-        with suppress(*_FAULTS):
-            file.delete()
-
-
-def _beat_text() -> str:
-    """Return a new, unique text for the heartbeat file, which explains it to a reader."""
-    return f"clwl routes on {socket.gethostname()} while this file changes: {uuid.uuid4().hex}\n"
-
-
-HEARTBEAT: Final = "_heartbeat"
-"""Delta's readers and VACUUM skip names that start with an underscore."""
-_LOCK_IS_TAKEN: Final = (errno.EWOULDBLOCK, errno.EACCES)
-PATIENCE: Final = 60.0
-"""Seconds that a restatement, unload or expiry waits for a batch of `route --follow` to end."""
-_RETRY_SECONDS: Final = 0.2
-_WHOLE_LAKE: Final = ""
-"""In place of a table's name, this gives the lake's own folder."""
-_OWNED: Final[ContextVar[frozenset[str]]] = ContextVar("owned lakes", default=frozenset())
-
-
-@contextmanager
-def exclusively(lake: Lake, patience: float = 0.0) -> Iterator[None]:
-    """Hold the lake's routing lock for a whole block, which may itself start routing runs.
-
-    If another process has the lock, wait for up to `patience` seconds, and then raise
-    `LakeBusyError`.
-    """
-    with ExitStack() as stack:
-        _wait_for_lock(partial(one_runner, lake), stack, patience)
-        # Within the block, `one_runner` sees that this process has the lock already.
-        token = _OWNED.set(_OWNED.get() | {lake.path(RUNS.name)})
-        stack.callback(_OWNED.reset, token)
-        yield
-
-
-@contextmanager
-def one_job(lake: Lake, patience: float) -> Iterator[None]:
-    """Let daily jobs take turns. Raise `LakeBusyError` after waiting for `patience` seconds."""
-    busy = LakeBusyError(
-        f"another daily job is running on lake {lake.root}. Run this one again when that has "
-        "finished, or raise the setting job_wait"
-    )
-    with ExitStack() as stack:
-        try:
-            stack.enter_context(_locked(lake, _WHOLE_LAKE, busy))
-        except LakeBusyError:
-            why = f"waiting for another daily job on lake {lake.root}"
+    def announce(self, why: str) -> None:
+        if not self.is_announced:
             structlog.get_logger().warning("waiting", why=why)
-            _wait_for_lock(partial(_locked, lake, _WHOLE_LAKE, busy), stack, patience)
-        yield
-
-
-def _wait_for_lock(
-    lock: Callable[[], AbstractContextManager[None]], stack: ExitStack, patience: float
-) -> None:
-    """Hold a lock until `stack` closes, trying for up to `patience` seconds."""
-    deadline = time.monotonic() + patience
-    while True:
-        try:
-            stack.enter_context(lock())
-            break
-        except LakeBusyError:
-            if time.monotonic() >= deadline:
-                raise
-            time.sleep(_RETRY_SECONDS)
+            self.is_announced = True
 
 
 @contextmanager
-def one_runner(lake: Lake) -> Iterator[None]:
-    """Keep other processes from routing the lake during the block, or raise `LakeBusyError`.
+def lake_turn(lake: Lake, settings: Settings, *, waits: bool = True) -> Iterator[None]:
+    """Keep all other writers out of a lake during the block. Blocks may be nested.
 
-    It locks the folder `runs` if it can, and otherwise keeps a heartbeat file. If neither is
-    possible, only Delta's transactions keep two runs apart.
+    Raises:
+        LakeBusyError: another writer still has the turn after `job_wait`, or at once unless
+            `waits`. A write in the block raises it too if the turn was taken over.
+        UsageError: the store cannot guarantee the turn, and `single_writer` is not set.
     """
-    # An enclosing `exclusively` block holds the lock already.
-    if lake.path(RUNS.name) in _OWNED.get():
+    if lake.root in _HELD.get() or not lake.is_stored:
         yield
         return
-    with _locked(lake, RUNS.name, lake_busy_error(lake)):
+    patience = settings.job_wait.total_seconds() if waits else 0.0
+    wait = _Wait(lake, deadline=time.monotonic() + patience)
+    folder = turn_folder(lake, is_single_writer=settings.single_writer)
+    with ExitStack() as stack:
+        system_lock = ""
+        if isinstance(folder, DirectPath) and folder.is_local:
+            system_lock = stack.enter_context(_locked_folder(Path(folder.file), wait))
+        name = f"process {os.getpid()} on {socket.gethostname()}"
+        holder = f"{name}\n{uuid.uuid4().hex}\n{system_lock}"
+
+        records: list[TurnRecord] = []
+        if folder is not None:
+            in_files = TurnInFiles(lake, folder, holder, is_single_writer=settings.single_writer)
+            records.append(stack.enter_context(_holding(in_files, wait, system_lock)))
+        lake.look_again()  # See what the previous holder has committed.
+        # Once a session without access to the files has written the lake, all writers also take
+        # the turn where that session can see it.
+        uses_ledger = folder is None or lake.read_property(TURN_PROPERTY, is_fresh=True) is not None
+        if uses_ledger:
+            records.append(stack.enter_context(_holding(TurnInLedger(lake, holder), wait)))
+            lake.read_property(TURN_PROPERTY, is_fresh=True)
+
+        def require_turn(writer: Lake) -> None:
+            is_overtaken = not uses_ledger and writer.seen_property(TURN_PROPERTY) is not None
+            if is_overtaken or not all(record.is_held(writer) for record in records):
+                raise LakeBusyError(
+                    f"another process has taken over lake {lake.root}, so this one has stopped "
+                    "writing. Run the command again; it resumes where it stopped"
+                )
+
+        stack.enter_context(checking_writes(lake.root, require_turn))
+        stack.callback(lake.commit_ledger)  # The next holder must see all of this one's changes.
+        stack.callback(_HELD.reset, _HELD.set(_HELD.get() | {lake.root}))
         yield
 
 
 @contextmanager
-def _locked(lake: Lake, table: str, busy: LakeBusyError) -> Iterator[None]:
-    """Hold the lock of a table, or of `_WHOLE_LAKE`. Raise `busy` if another process has it."""
-    folder = lake.path(table).removeprefix("file:")
-    if not (lake.in_catalog or is_uri(folder)) and (
-        lake.backend.shows_files or _local_folder(lake.root)
-    ):
-        with suppress(OSError):  # The first write explains why the folder is unusable.
-            Path(folder).mkdir(parents=True, exist_ok=True)
-    with ExitStack() as stack:
-        is_locked = not lake.in_catalog and _lock_folder(lake.path(table), stack, busy)
-        heartbeat = None if is_locked else _heartbeat_file(lake, table)
-        if heartbeat:
-            if is_another_alive(heartbeat):
-                raise busy
-            stack.enter_context(beating(heartbeat))
-        lake.look_again()  # See what the previous holder of the lock has committed.
-        stack.callback(lake.commit_ledger)  # The next holder must see all of this one's changes.
-        yield
-
-
-def _lock_folder(location: str, stack: ExitStack, busy: LakeBusyError) -> bool:
-    """Lock a folder until `stack` closes; return False if it is not local or cannot be locked."""
-    path = _local_folder(location)
-    if not path:
-        return False
-    folder = os.open(path, os.O_RDONLY)
-    stack.callback(os.close, folder)
+def _holding(record: TurnRecord, wait: _Wait, system_lock: str = "") -> Iterator[TurnRecord]:
+    """Take the turn in a record, and give signs of life until the block ends."""
+    faults = (*FAULTS, ClwlError)
     try:
-        fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError as error:
-        if error.errno in _LOCK_IS_TAKEN:
-            raise busy from None
-        return False  # The file system does not support locks.
-    return True
+        _take(record, wait, system_lock)
+        with repeating_in_background(record.beat, record.beat_seconds, faults):
+            yield record
+    finally:
+        # After a failure here, the next writer takes the turn over as it does after a kill.
+        with suppress(*faults):
+            record.release()
 
 
-def _heartbeat_file(lake: Lake, table: str) -> DirectPath | HadoopPath | None:
-    """Return the file that a lock's holder keeps rewriting to show others that it is alive.
+def _take(record: TurnRecord, wait: _Wait, system_lock: str) -> None:
+    """Wait until a record's turn is free or its holder is dead, and take it."""
+    last_seen = None
+    silent_since = time.monotonic()
+    while True:
+        seen = record.read()
+        if seen != last_seen:
+            if last_seen is not None and seen.holder is not None:
+                wait.for_live_writer(seen.holder)
+            last_seen = seen
+            silent_since = time.monotonic()
+        silence = time.monotonic() - silent_since
+        # This process has the system's lock now, so a holder that had the same one has ended.
+        has_ended = bool(system_lock) and (seen.holder or "").endswith(f"\n{system_lock}")
+        may_take = seen.holder is None or has_ended or silence >= record.silent_seconds
+        if may_take and record.take(seen):
+            return
+        if silence > 2 * record.beat_seconds:
+            wait.announce(
+                f"the last writer of lake {wait.lake.root} does not respond. This command takes "
+                f"over after {record.silent_seconds:.0f} seconds"
+            )
+        time.sleep(record.beat_seconds / 4)
 
-    It is in the table's folder, or next to the checkpoints of a lake in a catalog. The result is
-    None if only a Spark Connect server can reach that folder, because the Spark jobs that write the
-    heartbeat would have to wait for those that route.
+
+@contextmanager
+def _locked_folder(folder: Path, wait: _Wait) -> Iterator[str]:
+    """Hold the system's lock on a folder, and yield what identifies it; '' if there are no locks.
+
+    The lock ends with its process. So on one machine, a killed holder is replaced at once, and a
+    paused one never. It cannot be the turn itself, because NFS locks a folder on one machine only.
     """
-    if lake.in_catalog:
-        # Several lakes may share the folder of checkpoints.
-        folder = lake.checkpoints
-        table_name = lake.sql_name(table).replace("`", "").rstrip(".")
-        name = f"{HEARTBEAT}-{table_name}"
-    else:
-        folder = lake.path(table)
-        name = HEARTBEAT
-    if not folder:
-        return None
+    is_new = not folder.exists()
+    while True:
+        with ExitStack() as stack:
+            try:
+                folder.mkdir(parents=True, exist_ok=True)
+                try:
+                    opened = os.open(folder, os.O_RDONLY)
+                except FileNotFoundError:  # The previous holder has just removed it, as below.
+                    continue
+            except OSError as error:
+                raise unwritable_error(wait.lake, error) from None
+            stack.callback(os.close, opened)
+            system_lock = _lock(opened, wait)
+            if not (folder.exists() and os.path.samestat(os.fstat(opened), folder.stat())):
+                continue
+            try:
+                yield system_lock
+            finally:
+                if is_new:  # A command that has stored nothing leaves no lake.
+                    with suppress(OSError):
+                        folder.rmdir()
+            return
 
-    # Write the file directly if this process can reach it, and otherwise through Spark's JVM.
-    direct_folder = folder if lake.backend.shows_files else _local_folder(folder)
-    if direct_folder:
-        return DirectPath(join_path(direct_folder, name))
-    return hadoop_path(lake.spark, join_path(folder, name))
 
-
-def _local_folder(location: str) -> str:
-    """Return the path of a location if it is a folder on this machine; otherwise ''."""
-    path = location.removeprefix("file:")
-    return path if not is_uri(path) and Path(path).is_dir() else ""
+def _lock(opened: int, wait: _Wait) -> str:
+    while True:
+        try:
+            fcntl.flock(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            wait.for_live_writer("another process on this machine")
+            time.sleep(_LOCK_RETRY_SECONDS)
+        except OSError:
+            return ""
+        else:
+            # Processes share a lock if they share the kernel and the mounted file system.
+            boot = _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else ""
+            return f"{socket.gethostname()} {boot} {os.fstat(opened).st_dev}"

@@ -18,7 +18,6 @@ from typing import Final, NamedTuple
 import pyarrow.compute as pc
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.runs import finished_runs, last_restatement
 from clwl_spark.lakehouse.store.lake import Lake
@@ -139,20 +138,17 @@ def delete_changes(lake: Lake, changes: Sequence[Change]) -> None:
 
 @contextmanager
 def changing_messages(lake: Lake, since: datetime, reason: str) -> Iterator[None]:
-    """Lock out routing while a `with` block deletes or updates messages.
-
-    It also logs that their stored routing results are out of date.
+    """Log that stored routing results are out of date, before a block changes their messages.
 
     Args:
         since: the earliest put_time that the block changes.
         reason: shown to the user, for example "bad.csv was unloaded".
     """
-    with exclusively(lake, PATIENCE):
-        # A lake that was never routed has no results that could become stale.
-        if lake.count(RUNS.name):
-            record_change(lake, ChangeKind.STALE, since, reason)
-        keep_previous_rows(lake, [MESSAGES], TimeRanges.of([(to_epoch_micros(since), END)]))
-        yield
+    # A lake that was never routed has no results that could become stale.
+    if lake.count(RUNS.name):
+        record_change(lake, ChangeKind.STALE, since, reason)
+    keep_previous_rows(lake, [MESSAGES], TimeRanges.of([(to_epoch_micros(since), END)]))
+    yield
 
 
 ROUTED_LATE: Final = "messages or snapshots arrived after later puts were routed"

@@ -54,8 +54,7 @@ def own_opens_notes(lake: Lake, count: int | None = None) -> list[str]:
 def with_stated_handles(lake: Lake, wanted: SemanticsOptions) -> SemanticsOptions:
     """Store a first statement of `null_open_id`, and return the options with the lake's value.
 
-    A statement that contradicts the lake is not stored, and `begin_run` rejects it. The caller
-    holds the lock.
+    A statement that contradicts the lake is not stored, and `begin_run` rejects it.
     """
     stored = lake.read_property(_PROPERTY)
     stated = wanted.null_open_id

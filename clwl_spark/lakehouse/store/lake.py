@@ -7,7 +7,7 @@ bookkeeping table as it was makes no commit, so callers need not compare the row
 """
 
 import uuid
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -49,6 +49,17 @@ _NOT_AFTER_LEDGER: Final = frozenset(
 """Writes to these need no commit of the ledger first. A gate's result holds whatever the ledger
 lacks, and a path that nothing refers to has no effect. The state follows a batch's results, and a
 retry repeats what came between the two."""
+_WRITE_CHECKS: Final[dict[str, Callable[["Lake"], None]]] = {}
+
+
+@contextmanager
+def checking_writes(root: str, check: Callable[["Lake"], None]) -> Iterator[None]:
+    """During the block, call `check` before any thread writes to the lake at `root`."""
+    _WRITE_CHECKS[root] = check
+    try:
+        yield
+    finally:
+        _WRITE_CHECKS.pop(root, None)
 
 
 @dataclass(frozen=True)
@@ -118,6 +129,11 @@ class Lake(DeltaTables):
         with self._ledger.lock:
             if is_fresh or self._ledger.property(name) is None:
                 self._ledger.refresh(self)
+            return self._ledger.property(name)
+
+    def seen_property(self, name: str) -> str | None:
+        """Return a fact as the last read of the ledger showed it, without looking again."""
+        with self._ledger.lock:
             return self._ledger.property(name)
 
     def write_property(self, name: str, value: str) -> None:
@@ -241,7 +257,13 @@ class Lake(DeltaTables):
     def _before_write(self, table: str) -> None:
         if table not in _NOT_AFTER_LEDGER:
             self.commit_ledger()
+        self.require_turn()
         super()._before_write(table)
+
+    def require_turn(self) -> None:
+        """Raise `LakeBusyError` if this process took the lake's turn, and has lost it since."""
+        if check := _WRITE_CHECKS.get(self.root):
+            check(self)
 
     def change_ledger(self, table: str, change: Change) -> None:
         """Change the rows of a table in the ledger by a function, which may be called again."""

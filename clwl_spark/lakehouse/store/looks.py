@@ -6,7 +6,7 @@ times, and each request takes tens of milliseconds. So within `remembering_looks
 - A file that exists is not looked for again, because Delta never changes one.
 - A file that is missing, such as the next commit, is not looked for until `look_again`.
 
-`look_again` is called at the start of each step, before and after each write, when a lock is taken,
+`look_again` is called at the start of each step, before and after each write, when a turn is taken,
 and whenever any table turns out to have a new version. Between two calls, all reads therefore show
 the lake as it was at one instant. To other writers, that is as if this process had read it all at
 once and then paused, which they have to allow for anyway. Whoever waits for another writer, or

@@ -129,7 +129,7 @@ def write_mark(lake: Lake, table: Table, mark: Mark) -> None:
 
 
 def add_pending(lake: Lake, table: Table, times: TimeRanges) -> None:
-    """Record that a result no longer covers some put times. The caller holds the lake's lock."""
+    """Record that a result no longer covers some put times."""
     mark = read_mark(lake, table)
     if times & ~mark.pending:
         pending = mark.pending | times

@@ -50,6 +50,7 @@ def maintain_table(
     lake: Lake, table: str, allowed: Permission, keep: timedelta, *, dry_run: bool
 ) -> TableUpkeep:
     """Compact and vacuum a table, or skip it with a note if it needs Spark and there is none."""
+    lake.require_turn()
     folder = lake.path(table)
     spark_only_features = lake.backend.unknown_features(table)
     # delta-rs does the work if this process can read the table's files and knows all its features.

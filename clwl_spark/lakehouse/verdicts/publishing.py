@@ -25,7 +25,6 @@ from clwl_spark.lakehouse.findings.feed_days import (
 )
 from clwl_spark.lakehouse.findings.gates import expire_gate_findings, read_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
-from clwl_spark.lakehouse.runs.lock import exclusively
 from clwl_spark.lakehouse.runs.runs import is_running, newest_run
 from clwl_spark.lakehouse.runs.staleness import expired_before, recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
@@ -72,18 +71,14 @@ class JobFindings(NamedTuple):
     changes: Sequence[ChoiceChange]
 
 
-def publish_verdicts(context: Context, job: JobFindings | None = None, patience: float = 0) -> None:
-    """Replace the days whose findings or verdicts have changed.
-
-    Raises:
-        LakeBusyError: another process has held the lake's lock for `patience` seconds.
-    """
+def publish_verdicts(context: Context, job: JobFindings | None = None) -> None:
+    """Replace the days whose findings or verdicts have changed."""
     context = context.for_all_time()
     lake = context.lake
     lake.look_again()
     if not (lake.is_stored and (marks.has_published(lake) or lake.count(MESSAGES.name))):
         return
-    with exclusively(lake, patience), lake.remembering_looks(), lake.deferring_commits():
+    with lake.remembering_looks(), lake.deferring_commits():
         if job is None:  # A job has just stored the doubts.
             refresh_lake_doubts(context)
         if horizon := expired_before(lake):

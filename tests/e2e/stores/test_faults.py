@@ -10,20 +10,22 @@ import pytest
 from deltalake import DeltaTable
 from pyarrow.fs import copy_files
 from support.lakes.lake_rows import stored_rows
+from support.lakes.turns import assert_one_at_a_time
 from support.platforms.object_stores import BUCKET, SECRET
 from support.platforms.store_faults import Fault
 
 from clwl_spark.cli import main
 from clwl_spark.errors import StorageError
-from clwl_spark.lakehouse.runs.lock import HEARTBEAT
+from clwl_spark.lakehouse.runs.turn_records import TURN_FILE, TurnInFiles
 from clwl_spark.lakehouse.store.commits import mark_transaction
 from clwl_spark.lakehouse.store.creation import create_in_folder, delta_table
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import newest_version
 from clwl_spark.lakehouse.store.local_writes import append_rows, merge_rows
 from clwl_spark.lakehouse.store.protocol import arrow_dataset, open_table
 from clwl_spark.spark.filesystem import access
 from clwl_spark.spark.filesystem.access import Storage
-from clwl_spark.spark.filesystem.files import delete_folder, is_file
+from clwl_spark.spark.filesystem.files import delete_folder, is_file, list_files, write_over
 from clwl_spark.tables import SNAPSHOTS
 
 pytestmark = pytest.mark.full
@@ -105,6 +107,10 @@ def test_each_message_is_routed_once_whatever_goes_wrong(place, server, proxy, g
     assert_routed_once(place)
 
 
+def turn_files(place):
+    return [file.name for file in list_files(place) if file.name.startswith(TURN_FILE)]
+
+
 def assert_routed_once(place):
     outcomes = arrow_dataset(open_table(f"{place}/outcomes")).to_table(["qmgr", "put_seq"])
     assert outcomes.num_rows == 500
@@ -136,25 +142,57 @@ def in_its_batch(place, server, proxy, generated):
 def test_a_second_run_leaves_the_batch_to_the_one_that_lives(place, proxy, in_its_batch, capsys):
     first, go_on = in_its_batch
     proxy.seen.clear()
-    assert main(["route", "--lake", place, "--quiet"]) == 3
-    assert "is being routed by another run" in capsys.readouterr().err
-    assert {x.path.rpartition("/")[2] for x in proxy.seen if x.method == "PUT"} == {HEARTBEAT}
+    assert main(["route", "--lake", place, "--quiet", "--set", "job_wait=1s"]) == 3
+    assert f"process {first.pid}" in capsys.readouterr().err
+    written = {x.path.rpartition("/")[2] for x in proxy.seen if x.method == "PUT"}
+    assert written == {f"{TURN_FILE}.alive"}
     go_on.set()
     assert first.wait() == 0
     assert_routed_once(place)
-    assert not is_file(f"{place}/runs/{HEARTBEAT}")
+    assert not turn_files(place)
 
 
 @pytest.mark.slow
 def test_a_run_that_was_killed_is_gone_on_with(place, in_its_batch, monkeypatch):
-    monkeypatch.setattr("clwl_spark.lakehouse.runs.lock.SILENT_BEATS", 1)
+    monkeypatch.setattr(TurnInFiles, "silent_seconds", 1)
     first, _ = in_its_batch
     first.kill()
     first.wait()
-    assert is_file(f"{place}/runs/{HEARTBEAT}")
+    assert is_file(f"{place}/{TURN_FILE}")
     do("route", "--lake", place)
     assert_routed_once(place)
-    assert not is_file(f"{place}/runs/{HEARTBEAT}")
+    assert not turn_files(place)
+
+
+@pytest.mark.slow
+def test_only_one_writer_takes_over_from_a_killed_one(spark, place, monkeypatch):
+    access.use_storage(Storage())
+    monkeypatch.setattr(TurnInFiles, "beat_seconds", 0.1)
+    monkeypatch.setattr(TurnInFiles, "silent_seconds", 3)
+    write_over(f"{place}/{TURN_FILE}", "a killed writer")
+    assert_one_at_a_time(lambda: Lake(spark, place))
+    assert not turn_files(place)
+
+
+@pytest.mark.slow
+def test_a_writer_has_its_turn_although_the_answer_is_lost(place, proxy):
+    proxy.faults.append(Fault(of("PUT", f"{TURN_FILE}$"), "lost"))
+    do("init", "--lake", place)
+    assert proxy.faults[0].met
+    assert not turn_files(place)
+
+
+@pytest.mark.slow
+def test_a_store_that_ignores_conditions_needs_a_single_writer(place, monkeypatch, capsys):
+    def write_anyway(file, text):
+        write_over(file, text)
+        return True
+
+    monkeypatch.setattr("clwl_spark.spark.filesystem.files.write_new", write_anyway)
+    assert main(["init", "--lake", place]) == 2
+    assert "single_writer" in capsys.readouterr().err
+    assert not turn_files(place)
+    do("init", "--lake", place, "--set", "single_writer=true")
 
 
 @pytest.mark.parametrize("write", [append_rows, merge_rows])

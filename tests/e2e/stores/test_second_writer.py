@@ -7,10 +7,10 @@ import pyarrow as pa
 import pytest
 from deltalake import CommitProperties, write_deltalake
 from deltalake import Transaction as DeltaTransaction
+from support.lakes.turns import turn_of
 from support.platforms.object_stores import BUCKET
 
 from clwl_spark.errors import OtherWriterError
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.routing.plans.plan_maker import check_unchanged, read_versions
@@ -81,7 +81,7 @@ def test_reads_outside_the_step_see_a_commit_at_once(lake):
 
 
 def take_the_lock(lake):
-    with one_runner(lake):
+    with turn_of(lake):
         pass
 
 

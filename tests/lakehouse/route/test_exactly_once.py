@@ -89,7 +89,7 @@ def test_another_algorithm_is_refused(killed: Killed) -> None:
 @pytest.mark.slow
 @pytest.mark.fault(11)
 def test_only_one_of_two_concurrent_runs_routes(killed: Killed, tmp_path: Path) -> None:
-    """The other one ends with a sentence, or finds nothing left."""
+    """The other one waits, and finds nothing left."""
     world = killed.copy(tmp_path / "lake")
     command = ["-m", "clwl_spark", "route", "--lake", world.lake.root, "--engine", "embedded"]
     command.append(f"--hops={world.hops}")
@@ -98,10 +98,5 @@ def test_only_one_of_two_concurrent_runs_routes(killed: Killed, tmp_path: Path) 
         for _ in range(2)
     ]
     said = [x.communicate(timeout=600) for x in both]
-    codes = sorted(x.returncode for x in both)
-    assert codes in ([0, 0], [0, 3]), said
-    if codes == [0, 3]:
-        (error,) = (y.decode() for x, (_, y) in zip(both, said, strict=True) if x.returncode)
-        assert "being routed by another run" in error
-        assert "Traceback" not in error
+    assert [x.returncode for x in both] == [0, 0], said
     killed.check(world)

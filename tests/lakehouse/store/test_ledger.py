@@ -18,6 +18,7 @@ from support.kills.killed_lakes import environment
 from support.kills.writes import killed_after, killed_before
 from support.lakes.aged import grow_older
 from support.lakes.lake_rows import stored_rows
+from support.lakes.turns import turn_of
 from support.platforms.spark_jobs import temporary_schema
 
 import clwl_spark as cw
@@ -27,7 +28,6 @@ from clwl_spark.lakehouse.maintenance.compaction import maintain
 from clwl_spark.lakehouse.migrations.format_11 import ledger as migration
 from clwl_spark.lakehouse.questions.sql import _table_scan_sql
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
-from clwl_spark.lakehouse.runs.lock import one_runner
 from clwl_spark.lakehouse.store.creation import create_in_folder
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.ledger import Ledger
@@ -218,7 +218,7 @@ def test_deferred_changes_are_committed_before_another_table_is_written(lake):
 
 def test_deferred_changes_are_committed_when_a_lock_is_released(lake):
     with lake.deferring_commits():
-        with one_runner(lake):
+        with turn_of(lake):
             add_run(lake, "locked")
         assert stored_runs(lake) == ["locked"]
 

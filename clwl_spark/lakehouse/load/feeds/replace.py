@@ -53,7 +53,6 @@ from clwl_spark.lakehouse.load.write.frames import (
     survey_senders,
 )
 from clwl_spark.lakehouse.load.write.writing import hide_new_loads, write_loads, write_new_puts
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.runs.staleness import changing_messages, expired_before
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
@@ -127,11 +126,8 @@ def replace_period(
         delivery = replace(delivery, puts=distinct)
         survey = _survey(delivery)
     copies = rows - survey.rows
-    with (
-        nullcontext() if dry_run else exclusively(lake, PATIENCE),
-        # For few rows, Spark is faster with few tasks and without code generation.
-        interpreting(lake.spark) if survey.rows <= ONE_TASK_ROWS else nullcontext(),
-    ):
+    # For few rows, Spark is faster with few tasks and without code generation.
+    with interpreting(lake.spark) if survey.rows <= ONE_TASK_ROWS else nullcontext():
         stored = StoredPeriod.read(lake, period)
         # A put that another source has supplied too is stored with that source's time. It takes
         # that time here, or it would seem to have changed.

@@ -15,7 +15,6 @@ from clwl_spark.lakehouse.load.loaded.contents import ids_of_loads
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.load.unload import UnloadSummary, unload
 from clwl_spark.lakehouse.load.write.writing import write_loads
-from clwl_spark.lakehouse.runs.lock import PATIENCE, exclusively
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.stopped_feeds import FEED_END, retire_feed
 from clwl_spark.mq.text.lists import other_than
@@ -84,18 +83,17 @@ def _is_between_deliveries(stored: StoredPeriod) -> bool:
 
 def _remove(lake: Lake, period: FeedPeriod) -> int:
     """Replace a feed's period with an empty delivery, and return the number of removed puts."""
-    with exclusively(lake, PATIENCE):
-        stored = StoredPeriod.read(lake, period)
-        nothing = stored.rows(MESSAGES.name).limit(0)
-        difference = compare(stored, nothing, ignored=set())
-        # There are no such times if the period has no stored puts.
-        if difference.times:
-            remove_puts(stored, difference, nothing)
-        # Stored puts of receiving channels may have lost their message.
-        link_period(lake, period.times)
-        # With no current problems, this deletes the period's problems of every kind.
-        store_problems(lake, period, [], list(LoadProblem))
-        _mark_unloaded(stored)
+    stored = StoredPeriod.read(lake, period)
+    nothing = stored.rows(MESSAGES.name).limit(0)
+    difference = compare(stored, nothing, ignored=set())
+    # There are no such times if the period has no stored puts.
+    if difference.times:
+        remove_puts(stored, difference, nothing)
+    # Stored puts of receiving channels may have lost their message.
+    link_period(lake, period.times)
+    # With no current problems, this deletes the period's problems of every kind.
+    store_problems(lake, period, [], list(LoadProblem))
+    _mark_unloaded(stored)
     return difference.removed
 
 

@@ -1,8 +1,6 @@
 """Move the bookkeeping tables of the formats 1 to 10 into the ledger."""
 
 import json
-import shutil
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from pyspark.errors import PySparkException
@@ -14,7 +12,6 @@ from clwl_spark.lakehouse.migrations.upgrade import (
     lost_ledger_error,
     require_row_count,
 )
-from clwl_spark.lakehouse.store.creation import LOG
 from clwl_spark.lakehouse.store.format import FORMAT_PROPERTY
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_writes import set_properties
@@ -22,7 +19,7 @@ from clwl_spark.lakehouse.views.stored import create_ledger_views
 from clwl_spark.rows import only_keys
 from clwl_spark.spark.conf import capabilities
 from clwl_spark.spark.filesystem.files import write_new
-from clwl_spark.spark.filesystem.locations import is_uri, join_path
+from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import (
@@ -130,13 +127,7 @@ def drop_copied_tables(upgrade: Upgrade) -> None:
 
 def _drop(lake: Lake, name: str) -> None:
     old = lake.delta_tables
-    if name == RUNS.name and not (lake.in_catalog or is_uri(lake.root)):
-        # This folder is the lock that the migration holds, so only its content goes.
-        folder = Path(old.path(name))
-        shutil.rmtree(folder / LOG, ignore_errors=True)
-        for file in folder.glob("*.parquet*"):
-            file.unlink()
-    elif not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
+    if not lake.in_catalog or old.backend.copy(name):  # A view has no copy.
         old.drop(name)
     if name not in INTERNAL:
         _leave_signpost(lake, name)

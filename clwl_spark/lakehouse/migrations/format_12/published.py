@@ -8,7 +8,6 @@ from pyspark.errors import PySparkException
 from clwl_spark.errors import ClwlError, LakeStateError
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.publish.publishing import publish_traffic
-from clwl_spark.lakehouse.runs.lock import PATIENCE
 from clwl_spark.lakehouse.store.creation import create_statement
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.ownership import ForeignTableError, require_creatable
@@ -81,7 +80,7 @@ def _create_statements(lake: Lake, tables: Sequence[Table]) -> list[str]:
 def publish_old_days(upgrade: Upgrade) -> None:
     """Publish every day that has results, a few at a time."""
     context = upgrade.context
-    publish_traffic(context.lake, context.settings.exit, patience=PATIENCE, as_it_is=True)
+    publish_traffic(context.lake, context.settings.exit, as_it_is=True)
     publish_verdicts(context)
 
 
