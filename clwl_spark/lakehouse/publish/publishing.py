@@ -91,6 +91,8 @@ def publish_traffic(lake: Lake, exit_function: str, *, as_it_is: bool = False) -
             record = replace(record, pending=incomplete)
         if record != PublishedDays.read(lake):
             record.write(lake)
+    # The job's gates can take long, and other readers must not see an unfinished run meanwhile.
+    lake.commit_ledger()
 
 
 def _has_had_puts(lake: Lake) -> bool:
