@@ -6,5 +6,5 @@ repos:
       - { id: ruff-format, name: ruff format, entry: .venv/bin/ruff format --force-exclude, language: system, types_or: [python, pyi] }
       - { id: mypy, name: mypy, entry: .venv/bin/mypy, language: system, pass_filenames: false, files: '\.py$' }
       - { id: imports, name: imports go one way, entry: .venv/bin/lint-imports, language: system, pass_filenames: false, files: '\.py$' }
-      - { id: packaging, name: lock answers pyproject, entry: .venv/bin/python -m pytest -q tests/spark/runtime/test_packaging.py, language: system, pass_filenames: false, files: '^(pyproject\.toml|requirements\.txt|Makefile)$' }
+      - { id: packaging, name: lock answers pyproject, entry: .venv/bin/python -m pytest -q tests/spark/runtime/test_packaging.py, language: system, pass_filenames: false, files: '^(pyproject\.toml|requirements/.*|Makefile)$' }
       - { id: bare-ignores, name: every ignore names its rule, entry: '# (noqa|type: ignore)$', language: pygrep, types: [python] }

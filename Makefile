@@ -3,7 +3,7 @@
 
 SUPPORTED := import sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
 PYTHON ?= $(shell for name in python3 python3.14 python3.13 python3.12 python3.11; do \
-  $$name -c '$(SUPPORTED)' 2>/dev/null && echo $$name && break; done)
+  $$name -c '$(SUPPORTED)' 2>/dev/null && echo $$name && exit; done; uv python find --system '>=3.11,<3.15' 2>/dev/null)
 VENV   := .venv
 RUN    := $(VENV)/bin/python
 LAKE   ?=
@@ -16,13 +16,13 @@ MINUTES ?= 10
 faults soak fuzz: export PYTHONPATH := $(CURDIR)/tests
 
 # A stamp names what it stands for, so that a changed lock, project file or folder asks again.
-LIBRARIES := $(VENV)/ready-$(word 1,$(shell cat requirements.txt | cksum))
-TOOLS     := $(VENV)/tools-$(word 1,$(shell cat requirements.txt requirements-dev.txt | cksum))
-SITE      := $(VENV)/site-$(word 1,$(shell cat requirements-dev.txt requirements-docs.txt | cksum))
-SPARK     := $(VENV)/spark-$(word 1,$(shell cat requirements.txt requirements-java.txt | cksum))
-STORES    := $(VENV)/stores-$(word 1,$(shell cat requirements.txt requirements-stores.txt | cksum))
-RELEASE   := $(VENV)/release-$(word 1,$(shell cat requirements-release.txt | cksum))
-PACKAGE   := $(VENV)/clwl-$(word 1,$(shell (pwd; cat requirements.txt pyproject.toml) | cksum))
+LIBRARIES := $(VENV)/ready-$(word 1,$(shell cat requirements/runtime.txt | cksum))
+TOOLS     := $(VENV)/tools-$(word 1,$(shell cat requirements/runtime.txt requirements/dev.txt | cksum))
+SITE      := $(VENV)/site-$(word 1,$(shell cat requirements/dev.txt requirements/docs.txt | cksum))
+SPARK     := $(VENV)/spark-$(word 1,$(shell cat requirements/runtime.txt requirements/java.txt | cksum))
+STORES    := $(VENV)/stores-$(word 1,$(shell cat requirements/runtime.txt requirements/stores.txt | cksum))
+RELEASE   := $(VENV)/release-$(word 1,$(shell cat requirements/release.txt | cksum))
+PACKAGE   := $(VENV)/clwl-$(word 1,$(shell (pwd; cat requirements/runtime.txt pyproject.toml) | cksum))
 
 .DEFAULT_GOAL := help
 .PHONY: help setup spark demo quick test-setup test test-cheap test-spark35 test-full faults platforms soak fuzz bench lint docs release doctor lock clean
@@ -97,7 +97,7 @@ release: $(RELEASE) ## both wheels, source distribution and SBOM into dist: the 
 	@rm -rf dist
 	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(RUN) -m hatchling build
 	@cd slim && SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) ../$(RUN) -m hatchling build -t wheel -d ../dist
-	@$(RELEASE)/bin/python -m cyclonedx_py requirements requirements.txt --pyproject pyproject.toml \
+	@$(RELEASE)/bin/python -m cyclonedx_py requirements requirements/runtime.txt --pyproject pyproject.toml \
 	  --output-reproducible --of JSON -o dist/sbom.cdx.json
 	@cd dist && sha256sum * > SHA256SUMS && cat SHA256SUMS
 
@@ -107,14 +107,14 @@ doctor: $(PACKAGE) ## say what is wrong with this machine, if anything
 COMPILE := $(VENV)/bin/uv pip compile --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
   $(if $(UPGRADE),--upgrade) --no-annotate --custom-compile-command "make lock" --quiet
 
-lock: $(TOOLS) ## regenerate the requirements files from pyproject.toml; UPGRADE=1 takes the newest releases
-	@$(COMPILE) pyproject.toml --extra dev --extra all --output-file requirements-dev.txt
-	@$(COMPILE) pyproject.toml --constraint requirements-dev.txt --output-file requirements.txt
-	@sed -n 's/^java = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-java.txt
-	@sed -n 's/^stores = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-stores.txt
-	@sed -n 's/^release = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements-release.txt
-	@$(filter-out --universal,$(COMPILE)) slim/pyproject.toml slim/spark35.in --output-file requirements-spark35.txt
-	@sed -n '/^docs = \[/,/^\]/s/^ *"\(.*\)",.*/\1/p' pyproject.toml | $(COMPILE) - --constraint requirements-dev.txt --output-file requirements-docs.txt
+lock: $(TOOLS) ## regenerate the lock files in requirements/ from pyproject.toml; UPGRADE=1 takes the newest releases
+	@$(COMPILE) pyproject.toml --extra dev --extra all --output-file requirements/dev.txt
+	@$(COMPILE) pyproject.toml --constraint requirements/dev.txt --output-file requirements/runtime.txt
+	@sed -n 's/^java = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements/java.txt
+	@sed -n 's/^stores = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements/stores.txt
+	@sed -n 's/^release = \["\(.*\)"\].*/\1/p' pyproject.toml | $(COMPILE) - --output-file requirements/release.txt
+	@$(filter-out --universal,$(COMPILE)) slim/pyproject.toml slim/spark35.in --output-file requirements/spark35.txt
+	@sed -n '/^docs = \[/,/^\]/s/^ *"\(.*\)",.*/\1/p' pyproject.toml | $(COMPILE) - --constraint requirements/dev.txt --output-file requirements/docs.txt
 
 clean: ## remove .venv and everything that was built
 	@rm -rf $(VENV) build dist .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis
@@ -127,19 +127,19 @@ $(PACKAGE): $(LIBRARIES)
 	@touch $@
 
 $(SITE): $(TOOLS)
-	@$(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-docs.txt
+	@$(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/docs.txt
 	@rm -f $(VENV)/site-[0-9]*
 	@touch $@
 
 $(SPARK): $(TOOLS)
 	@$(RUN) -m clwl_spark.spark.runtime || { \
-	  $(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-java.txt && \
+	  $(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/java.txt && \
 	  $(RUN) -m clwl_spark.spark.runtime; }
 	@rm -f $(VENV)/spark-[0-9]*
 	@touch $@
 
 $(STORES): $(TOOLS)
-	@$(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements-stores.txt
+	@$(RUN) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/stores.txt
 	@rm -f $(VENV)/stores-[0-9]*
 	@touch $@
 
@@ -147,14 +147,14 @@ $(STORES): $(TOOLS)
 $(RELEASE): $(TOOLS)
 	@rm -rf $(VENV)/release-[0-9]*
 	@$(PYTHON) -m venv --clear $(VENV)/new-release
-	@$(VENV)/new-release/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements-release.txt
+	@$(VENV)/new-release/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements/release.txt
 	@mv $(VENV)/new-release $@
 
 # uv needs a third of pip's time, but knows nothing of pip's settings: where these name an index or a proxy, or uv fails, pip installs.
 # PySpark comes as sources, nearly all of them JARs, which are not worth compressing into its wheel.
 LOCKED := --quiet --disable-pip-version-check --no-compile --no-deps --require-hashes
 BY_UV  := ! $(RUN) -m pip config list | grep -qE '^[^=]*(index|proxy)' && \
-  sed -n '/^uv==/,/[^\\]$$/p' requirements-dev.txt > $(VENV)/uv.txt && $(RUN) -m pip install $(LOCKED) -r $(VENV)/uv.txt && \
+  sed -n '/^uv==/,/[^\\]$$/p' requirements/dev.txt > $(VENV)/uv.txt && $(RUN) -m pip install $(LOCKED) -r $(VENV)/uv.txt && \
   $(VENV)/bin/uv pip install $(LOCKED) --python $(RUN) --config-settings-package=pyspark:--build-option=--compression=stored
 
 # Installs a lock file, then byte-compiles on all cores. As with pip, a file that does not compile is no error.
@@ -165,14 +165,16 @@ define install
 endef
 
 $(TOOLS): $(PACKAGE)
-	$(call install,requirements-dev.txt)
+	$(call install,requirements/dev.txt)
 	@rm -f $(VENV)/tools-[0-9]*
 	@touch $@
 
 $(LIBRARIES):
 	@test -n "$(PYTHON)" && $(PYTHON) -c '$(SUPPORTED)' || { \
-	  echo "clwl needs Python 3.11 to 3.14, and found none: make PYTHON=/path/to/python3.14 ..." >&2; exit 1; }
+	  echo "clwl needs Python 3.11 to 3.14, because Sail and Great Expectations do not support 3.15 yet." >&2; \
+	  echo "Install one, for example with 'uv python install 3.14' or 'pyenv install 3.14', and run make again." >&2; \
+	  echo "If it is not on the PATH, add PYTHON=/path/to/python3.14 to the command." >&2; exit 1; }
 	@$(RUN) -c '' 2>/dev/null || $(PYTHON) -m venv --clear $(VENV)
-	$(call install,requirements.txt)
+	$(call install,requirements/runtime.txt)
 	@rm -f $(VENV)/ready-[0-9]*
 	@touch $@

@@ -52,7 +52,7 @@ TRIAL_ROWS: Final = 3
 SPARK_ERRORS: Final = (SetupError, PySparkException, Py4JError, OSError)
 
 _LACKS_DELTA: Final = re.compile("DATA_SOURCE_NOT_FOUND|DELTA_CONFIGURE_SPARK|ClassNotFound")
-_LOCK: Final = Path(__file__).parents[2] / "requirements.txt"
+_LOCK: Final = Path(__file__).parents[2] / "requirements/runtime.txt"
 
 
 @dataclass(frozen=True, slots=True)

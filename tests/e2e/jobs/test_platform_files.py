@@ -211,5 +211,5 @@ def test_a_scheduler_waits_for_a_recent_export_but_not_for_an_old_one(name, monk
 def test_the_container_file_copies_what_a_checkout_has():
     text = (FOLDER / "Containerfile").read_text()
     (copied,) = re.findall(r"^COPY (.*) /tmp/$", text, re.MULTILINE)
-    assert copied.split() == ["requirements-dev.txt", "dist/clwl_spark-*.whl"]
+    assert copied.split() == ["requirements/dev.txt", "dist/clwl_spark-*.whl"]
     assert "\nUSER clwl\n" in text

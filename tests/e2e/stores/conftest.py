@@ -15,7 +15,7 @@ from clwl_spark.spark.filesystem.access import Storage
 def server(tmp_path_factory):
     """The server."""
     if not WEED.is_file():
-        pytest.skip("no S3 server: pip install --require-hashes -r requirements-stores.txt")
+        pytest.skip("no S3 server: pip install --require-hashes -r requirements/stores.txt")
     with s3_server(tmp_path_factory.mktemp("s3")) as found:
         yield found
 

@@ -12,8 +12,8 @@ from clwl_spark.spark.libraries import REQUIREMENTS, SPARKS_OF_SAIL, release_of
 from clwl_spark.spark.runtime.jars import DELTA_JARS, jars_for
 
 ROOT = Path(__file__).parents[3]
-LOCK = (ROOT / "requirements-dev.txt").read_text()
-LOCK_OF_DOCS = (ROOT / "requirements-docs.txt").read_text()
+LOCK = (ROOT / "requirements/dev.txt").read_text()
+LOCK_OF_DOCS = (ROOT / "requirements/docs.txt").read_text()
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 BLOCK = re.compile(r"^[a-z][^\n]*(?:\n {4}[^\n]*)*", re.MULTILINE)
 
@@ -68,7 +68,8 @@ def test_the_lock_of_the_docs_answers_its_extra_and_agrees_with_the_other():
 
 def test_the_runtime_lock_is_the_development_lock_without_the_tools():
     runtime = {
-        str(requirement_of(x)) for x in BLOCK.findall((ROOT / "requirements.txt").read_text())
+        str(requirement_of(x))
+        for x in BLOCK.findall((ROOT / "requirements/runtime.txt").read_text())
     }
     pins = {x.partition(";")[0] for x in runtime}
     assert pins < {str(x).partition(";")[0] for x in LOCKED}
@@ -102,12 +103,14 @@ def test_make_alone_lists_what_can_be_made():
 
 
 @pytest.mark.full
-def test_an_old_python_is_refused_in_one_sentence(tmp_path):
-    for name in ("Makefile", "requirements.txt", "requirements-dev.txt", "pyproject.toml"):
+def test_an_unsupported_python_is_refused_with_a_remedy(tmp_path):
+    (tmp_path / "requirements").mkdir()
+    for name in ("Makefile", "requirements/runtime.txt", "requirements/dev.txt", "pyproject.toml"):
         (tmp_path / name).write_bytes((ROOT / name).read_bytes())
     done = subprocess.run(
         ["make", "setup", "PYTHON=false"], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert done.returncode != 0
     assert "clwl needs Python 3.11 to 3.14" in done.stderr
+    assert "uv python install 3.14" in done.stderr
     assert not (tmp_path / ".venv").exists()

@@ -1,6 +1,6 @@
 """A real S3-compatible server on loopback: SeaweedFS, as its wheel brings it.
 
-The wheel is the one of requirements-stores.txt.
+The wheel is the one of requirements/stores.txt.
 """
 
 import json

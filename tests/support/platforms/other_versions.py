@@ -10,7 +10,7 @@ from pathlib import Path
 from clwl_spark.spark.runtime import cache_folder
 
 ROOT = Path(__file__).parents[3]
-LOCK = ROOT / "requirements-dev.txt"
+LOCK = ROOT / "requirements/dev.txt"
 _VERSION = "import sys; print('%d.%d' % sys.version_info[:2])"
 
 

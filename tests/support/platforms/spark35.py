@@ -18,7 +18,7 @@ from support.platforms.other_versions import ROOT, python_of, wheel_of_this
 from support.platforms.platform_jars import platform_jars
 from support.platforms.ports import HOST
 
-LOCK = ROOT / "requirements-spark35.txt"
+LOCK = ROOT / "requirements/spark35.txt"
 SETTINGS = SMALL_WORK | {
     "spark.master": "local[2]",
     "spark.driver.host": HOST,
