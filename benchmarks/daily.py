@@ -30,11 +30,9 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
 from clwl_spark.tables import (
     BALANCE_HISTORY,
-    COUNT_MARKS,
     IN_LEDGER,
     LEDGER,
     MESSAGES,
-    PATH_COUNTS,
     PATHS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
@@ -42,6 +40,7 @@ from clwl_spark.tables import (
     SNAPSHOT_RESETS,
     TABLES,
 )
+from clwl_spark.tables.backlogs import HELD_MARKS
 
 FIRST_DAY: Final = date(2026, 3, 2)
 HOPS: Final = 8
@@ -105,10 +104,10 @@ def repeat_day(lake: Lake, files: Sequence[tuple[str, pa.Table]], days: int, put
         later = shifted(rows.cast(lake.arrow_schema(table)), days, puts)
         write(table, later, None if table in written else run.once(table))
         written.add(table)
-    last = read_mark(lake, COUNT_MARKS)
+    last = read_mark(lake, HELD_MARKS)
     versions = current_versions(lake, (TABLES[x] for x in last.versions))
-    write_mark(lake, COUNT_MARKS, Mark(versions, last.pending, last.number + 1))
-    for small in (PATHS, PATH_COUNTS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
+    write_mark(lake, HELD_MARKS, Mark(versions, last.pending, last.number + 1, last.digests))
+    for small in (PATHS, ROUTE_CANDIDATES, ROUTE_PLANS, SNAPSHOT_RESETS):
         lake.backend.compact_small_files(small.name)
 
 

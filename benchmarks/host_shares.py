@@ -16,7 +16,7 @@ from processes import timed_process
 
 import clwl_spark as cw
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import PATH_COUNTS
+from clwl_spark.tables.published import FINAL_COUNTS
 from clwl_spark.tables.timestamps import HOUR
 from clwl_spark.tools.shared.host_shares import read_host_shares
 
@@ -48,7 +48,7 @@ def measure(folder: Path, rounds: int) -> dict[str, float]:
             name: round(min(timeit.repeat(read, number=1, repeat=rounds)), 2)
             for name, read in readers.items()
         }
-        return seconds | {"rows_of_counts": lake.tables.count(PATH_COUNTS.name)}
+        return seconds | {"rows_of_counts": lake.tables.count(FINAL_COUNTS.name)}
 
 
 def main() -> None:

@@ -7,28 +7,14 @@ A later call can state another zone for the local times in its input, but only `
 Source: CONTRACT, "Dates and time zones".
 """
 
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
-from typing import Final, Self
+from dataclasses import dataclass
+from typing import Self
 from zoneinfo import ZoneInfo
-
-from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import Mark, current_versions, read_mark, write_mark
-from clwl_spark.lakehouse.store.time_ranges import ALWAYS
 from clwl_spark.lakehouse.store.zone import TIME_ZONE, lake_zone
 from clwl_spark.lakehouse.views.stored import update_stored_views
-from clwl_spark.spark.materialize import checkpoint, releasing
-from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS, Table
-from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS, RECORDED_COUNTS
-from clwl_spark.tables.counts import PUT_DATE
-from clwl_spark.tables.days import date_sql
-
-_DATED: Final = (PATH_COUNTS, HELD_COUNTS, RECORDED_COUNTS)
-"""These store `put_date`, so that a query for one day can skip the files of the others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,31 +53,8 @@ class CallZones:
 
 
 def set_zone(lake: Lake, name: str) -> None:
-    """Make a zone the lake's, and correct the dates that it has stored. No put changes."""
-    if lake_zone(lake) == ZoneInfo(name):
-        lake.write_property(TIME_ZONE, name)
-        return
-    with releasing():
-        dated = [table for table in _DATED if lake.count(table.name)]
-        marks = list(_marks_covering(lake, dated))
-        for table in dated:
-            date = F.expr(date_sql(c.PUT_TIME, ZoneInfo(name)))
-            rows = checkpoint(lake.read(table.name).withColumn(PUT_DATE, date), on_disk=True)
-            lake.replace_times(table.name, rows.orderBy(c.PUT_TIME), ALWAYS)
-        lake.write_property(TIME_ZONE, name)
-        # The marks come last. After a kill they show the counts as changed, which are then made
-        # again in whichever zone the lake has.
-        for mark_table, mark, covered in marks:
-            versions = {**mark.versions, **current_versions(lake, covered)}
-            write_mark(lake, mark_table, replace(mark, versions=versions, number=mark.number + 1))
-    update_stored_views(lake)
-
-
-def _marks_covering(lake: Lake, tables: list[Table]) -> Iterator[tuple[Table, Mark, list[Table]]]:
-    """Yield each mark with its own table, and those of `tables` that have not changed since it."""
-    for mark_table in (COUNT_MARKS, HELD_MARKS):
-        mark = read_mark(lake, mark_table)
-        watched = [table for table in tables if table.name in mark.versions]
-        covered = [table for table in watched if mark.only([table]).outdated(lake) == mark.pending]
-        if covered:
-            yield mark_table, mark, covered
+    """Make a zone the lake's. No put changes, and the next publishing corrects all dates."""
+    is_new = lake_zone(lake) != ZoneInfo(name)
+    lake.write_property(TIME_ZONE, name)
+    if is_new:
+        update_stored_views(lake)

@@ -19,7 +19,7 @@ from clwl_spark.tables.administration import (
 )
 from clwl_spark.tables.backlogs import HELD_MARKS, HELD_TABLES
 from clwl_spark.tables.changes import PREVIOUS_ROWS, UNPUBLISHED_ROWS
-from clwl_spark.tables.counts import COUNT_MARKS, GATE_MARKS, PATH_COUNTS, PATHS
+from clwl_spark.tables.counts import GATE_MARKS, PATHS
 from clwl_spark.tables.declare import Column, Table  # noqa: F401  (modules take it from here)
 from clwl_spark.tables.findings import FINDINGS, GATE_FINDINGS, VERDICT_MARKS, VERDICTS
 from clwl_spark.tables.gates import GATE_FAILURES, GATE_RESULTS
@@ -165,8 +165,6 @@ TABLES: Final[dict[str, Table]] = {
         HOPS,
         HOP_ENDINGS,
         PATHS,
-        PATH_COUNTS,
-        COUNT_MARKS,
         *HELD_TABLES,
         *DAY_TABLES,
         PUBLISHED_MARKS,
@@ -224,7 +222,6 @@ _DESCRIBED_IN_LEDGER: Final = (
 _INTERNAL_IN_LEDGER: Final = (
     ARCHIVE_FILES,
     CAPTURE_TIMES,
-    COUNT_MARKS,
     DATA_CHANGES,
     EVENT_MARKS,
     FETCHED_FILES,
@@ -258,7 +255,6 @@ INTERNAL: Final = frozenset(
         FAILED_STARTS,
         FINAL_COUNTS,
         OPEN_HANDLES,
-        PATH_COUNTS,
         PENDING_PUTS,
         PREVIOUS_ROWS,
         REALLOCATION_CHOICES,

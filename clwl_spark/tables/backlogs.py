@@ -161,20 +161,16 @@ HELD_MESSAGES: Final = Table(
 
 HELD_COUNTS: Final = Table(
     "held_counts",
-    "One row per held path and row of path_counts: the messages that take that path instead",
-    (_ID, *k.PATH_COUNTS.without_columns(c.OUT_OF_ORDER), _PREDICTED),
-    skipped_by=(c.PUT_TIME, k.FIRST_PUT),
+    "One row per held path and row of counts: the messages that take that path instead",
+    (_ID, *k.COUNTS.without_columns(c.OUT_OF_ORDER), _PREDICTED),
 )
+"""The columns of the counts of `held_messages`. No table stores them."""
 COUNT_KEY: Final = tuple(other_than(k.COUNT_KEY, c.OUT_OF_ORDER))
-OVERDRAWN: Final = (
-    "held_counts has messages that path_counts lacks. Run clwl maintain to correct the counts of "
-)
-"""The error of a query whose subtraction goes negative. The date follows."""
 
 HELD_MARKS: Final = replace(
-    k.COUNT_MARKS,
+    k.GATE_MARKS,
     name="held_marks",
-    comment="One row per update of held_messages, with the hops and snapshots that it covers",
+    comment="One row per update of held_messages, with the outcomes and snapshots that it covers",
 )
 
 RECORDED_RESULTS: Final = Table(
@@ -190,21 +186,4 @@ RECORDED_RESULTS: Final = Table(
     ),
     skipped_by=(c.PUT_TIME, RECORDED_AT),
 )
-RECORDED_COUNTS: Final = Table(
-    "recorded_counts",
-    "One row per row of the counts whose messages MQ's records decide, on their real path",
-    (
-        *k.PATH_COUNTS.only_columns(*COUNT_KEY, k.FIRST_PUT),
-        Column(Evidence.CONFIRMED.value, "bigint", "Number of results that the records confirm"),
-        Column(Evidence.CORRECTED.value, "bigint", "Number of results that they correct"),
-    ),
-    skipped_by=(c.PUT_TIME, k.FIRST_PUT),
-)
-HELD_TABLES: Final = (
-    HELD_PATHS,
-    HELD_MESSAGES,
-    HELD_COUNTS,
-    RECORDED_RESULTS,
-    RECORDED_COUNTS,
-    HELD_MARKS,
-)
+HELD_TABLES: Final = (HELD_PATHS, HELD_MESSAGES, RECORDED_RESULTS, HELD_MARKS)

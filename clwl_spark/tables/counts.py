@@ -1,6 +1,5 @@
-"""The distinct paths of routed messages, their counts, and the marks that say what is counted."""
+"""The distinct paths of routed messages, the columns of their counts, and the form of a mark."""
 
-from dataclasses import replace
 from typing import Final
 
 from clwl_spark.mq.text.lists import other_than
@@ -10,6 +9,7 @@ from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, text
 from clwl_spark.tables.timestamps import MINUTE
 
 PATH_ID: Final = c.PATH_ID
+ROUTED_PATH_ID: Final = "routed_path_id"
 STEP: Final = "step"
 ARRIVAL: Final = "arrival"
 FIRST_NAMES: Final = {name: f"first_{name}" for name in (c.OBJECT_NAME, c.OBJECT_QMGR)}
@@ -26,11 +26,13 @@ MARK_ID: Final = "mark_id"
 MARK: Final = "mark"
 
 BUCKET: Final = 10 * MINUTE
-"""The time that one row of `path_counts` covers, in microseconds."""
+"""The time that one row of counts covers, in microseconds."""
 LENGTH_BOUNDS: Final = tuple(16**x - 1 for x in range(1, 8))
 """The shortest length of each length class after class 0."""
 OUTCOME_HOP: Final = 0
 """The `hop` of a path's rows that come from `outcomes`."""
+NOT_FOLLOWED: Final = "NOT_FOLLOWED"
+"""The `ends` of such a row if its messages have no other hops, and the cause of their ending."""
 
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ, j.CLASS_ID, c.RUN_ID)
 _COMMENTS: Final = {
@@ -64,10 +66,9 @@ PATHS: Final = Table(
     skipped_by=(c.SNAPSHOT_ID,),
 )
 
-PATH_COUNTS: Final = Table(
-    "path_counts",
-    "One row per path, ten minutes, run and kind of message. The views traffic and hop_traffic "
-    "join it to paths",
+COUNTS: Final = Table(
+    "counts",
+    "One row per path, ten minutes, run and kind of message",
     (
         Column(PATH_ID, "bigint", "The path (paths)"),
         Column(c.PUT_TIME, "timestamp", "Start of the ten minutes in which the messages were put"),
@@ -85,8 +86,8 @@ PATH_COUNTS: Final = Table(
         Column(FIRST_PUT, "timestamp", "Earliest put_time"),
         Column(LAST_PUT, "timestamp", "Latest put_time"),
     ),
-    skipped_by=(c.PUT_TIME, PUT_DATE),
 )
+"""The columns that all counts have. `final_counts` is the only table that stores any."""
 TOTALS: Final = {
     WEIGHT: "sum",
     SIZED: "sum",
@@ -95,21 +96,15 @@ TOTALS: Final = {
     FIRST_PUT: "min",
     LAST_PUT: "max",
 }
-"""The aggregate functions that combine rows of `path_counts`."""
-COUNT_KEY: Final = tuple(other_than(PATH_COUNTS.names, *TOTALS))
+"""The aggregate functions that combine rows of counts."""
+COUNT_KEY: Final = tuple(other_than(COUNTS.names, *TOTALS))
 
-COUNT_MARKS: Final = Table(
-    "count_marks",
-    "One row per update of path_counts, with the table versions that it covers",
+GATE_MARKS: Final = Table(
+    "gate_marks",
+    "One row per validation of outcomes, with the table versions whose rows it has matched",
     (
         Column(MARK_ID, "bigint", "The row with the highest number applies"),
         text(MARK, "Internal: the versions, and the put times that are not covered, as JSON"),
     ),
     skipped_by=(MARK_ID,),
-)
-
-GATE_MARKS: Final = replace(
-    COUNT_MARKS,
-    name="gate_marks",
-    comment="One row per validation of outcomes, with the table versions whose rows it has matched",
 )

@@ -5,7 +5,7 @@ from typing import Final
 
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import counts as k
-from clwl_spark.tables.backlogs import COUNT_KEY, RECORDED_COUNTS, Evidence
+from clwl_spark.tables.backlogs import HELD_MESSAGES, PREDICTED_PATH_ID, Evidence
 from clwl_spark.tables.declare import FOR_ANALYSTS, Column, Table, boolean, text
 
 _PUT_DATE: Final = Column(
@@ -88,6 +88,7 @@ TRAFFIC: Final = Table(
             "failure",
             "Cause of the harm, or else the disposition in capitals; null = there is no harm",
         ),
+        boolean("is_expected", "True if messages is an estimate from expected shares"),
     ),
     skipped_by=(c.PUT_TIME, k.PUT_DATE),
 )
@@ -209,12 +210,15 @@ HOST_SHARES: Final = Table(
 
 FINAL_COUNTS: Final = Table(
     "final_counts",
-    "The rows of path_counts once waits and MQ's records are applied. A path that all of its "
-    "messages have left keeps a row with 0 messages",
+    "One row per path, ten minutes, run and kind of message, once waits and MQ's records are "
+    "applied",
     (
         Column(k.PATH_ID, "bigint", "The path that the messages really take (paths or held_paths)"),
-        *k.PATH_COUNTS.only_columns(*COUNT_KEY[1:], k.WEIGHT, k.BYTES, k.FIRST_PUT, k.LAST_PUT),
-        *RECORDED_COUNTS.only_columns(Evidence.CONFIRMED.value, Evidence.CORRECTED.value),
+        Column(k.ROUTED_PATH_ID, "bigint", "Their path as of the put (paths)"),
+        replace(*HELD_MESSAGES.only_columns(PREDICTED_PATH_ID), optional=False),
+        *k.COUNTS.without_columns(k.PATH_ID),
+        Column(Evidence.CONFIRMED.value, "bigint", "Number of results that MQ's records confirm"),
+        Column(Evidence.CORRECTED.value, "bigint", "Number of results that they correct"),
     ),
     skipped_by=(c.PUT_TIME, k.PUT_DATE),
 )
@@ -231,7 +235,7 @@ STRETCHES: Final = Table(
 )
 
 PUBLISHED_MARKS: Final = replace(
-    k.COUNT_MARKS,
+    k.GATE_MARKS,
     name="published_marks",
     comment="One row, with the days that are published and the put times that are out of date",
 )

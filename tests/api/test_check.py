@@ -9,8 +9,9 @@ from pyspark.sql import functions as F
 import clwl_spark as cw
 from clwl_spark.snapshots import private_source
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, ROUTE_PLANS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, ROUTE_PLANS
 from clwl_spark.tables.backlogs import HELD_PATHS
+from clwl_spark.tables.published import FINAL_COUNTS
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -177,7 +178,7 @@ def test_a_topology_can_follow_an_equal_one(spark, tmp_path):
 def test_own_columns_can_have_the_names_of_a_lakes_columns(spark, topology):
     messages = traffic(spark, 1)
     returned = cw.route(messages, topology, hops=4).columns
-    tables = (HOPS, OUTCOMES, HOP_ENDINGS, HELD_PATHS, PATH_COUNTS, ROUTE_PLANS)
+    tables = (HOPS, OUTCOMES, HOP_ENDINGS, HELD_PATHS, FINAL_COUNTS, ROUTE_PLANS)
     names = {name for table in tables for name in table.names}
     names -= {*returned, *MESSAGES.names, "at_qmgr"}  # at_qmgr tells hops from outcomes.
     messages = messages.withColumns({name: F.lit("ours") for name in sorted(names)})

@@ -1,20 +1,15 @@
 """A lake that a release left in an outage continues, and its counts equal its detail."""
 
-from collections import Counter
-
 import duckdb
 import pytest
 from compat import release_hops, release_lake, release_outage
 from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
 from support.lakes.counted_progress import progress_of, stored_progress
-from support.lakes.lake_rows import stored_rows
 from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
-from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.tables.backlogs import COUNT_KEY
 
 OUTAGES = RELEASES / "outages"
 WITHOUT_ENDINGS = ("4e7bed54", "5fe384c6")
@@ -43,7 +38,7 @@ def test_the_next_day_ends_every_wait_once(spark, archive, tmp_path):
     release_outage.ingest(folder, tmp_path, 4)
     release_hops.load(folder, tmp_path, 4)
     with cw.lake(folder, spark=spark) as lake:
-        assert miscounted_messages(read_counts(lake.tables)).isEmpty()
+        assert miscounted_messages(lake.tables).isEmpty()
         lake.route(hops=4)
         assert chosen < choices(folder)
         if archive.name.startswith(WITHOUT_ENDINGS):
@@ -51,7 +46,7 @@ def test_the_next_day_ends_every_wait_once(spark, archive, tmp_path):
             release_hops.clwl(folder, "restate", "--from", "2026-09-01")
         assert progress_of(lake) == {"arrived": messages - 2 * DAY, "arrived_late": 2 * DAY}
         assert stored_progress(folder) == {"arrived": messages - 2 * DAY, "arrived_late": 2 * DAY}
-        assert miscounted_messages(read_counts(lake.tables)).isEmpty()
+        assert miscounted_messages(lake.tables).isEmpty()
         cut = lake.ask("arrivals", until="2026-09-01T09:00:05Z")
         assert (cut["messages"][0], cut["arrived_late"][0]) == (5, 5)
 
@@ -70,14 +65,7 @@ def test_waits_that_an_upgrade_counted_twice_are_corrected_without_a_new_choice(
         steps = paths.select(["held_path_id", "step", "dest_qmgr", "ending_id"]).to_pylist()
         return sorted(held, key=str), sorted(steps, key=str), choices(folder)
 
-    def counted(folder, table):
-        totals = Counter()
-        for row in stored_rows(folder, table).to_pylist():
-            totals[tuple(map(row.get, COUNT_KEY))] += row["messages"]
-        return totals
-
     before = held_choices()
-    assert counted(folder, "held_counts") - counted(folder, "path_counts")
     with cw.lake(folder, spark=spark) as lake:
         lake.upgrade()
         assert progress_of(lake) == right

@@ -91,7 +91,7 @@ def test_an_outage_and_a_missing_dump_behind_a_gateway_give_the_jobs_tables(lake
     assert ("CAPTURE_GAP", "PLANT") in {
         (row.kind, row.qmgr) for row in lake.view("doubts").collect()
     }
-    assert {"hops", "held_counts", "capture_log"} <= expected.keys()
+    assert {"hops", "held_messages", "capture_log"} <= expected.keys()
     stored = contents(lake)
     assert stored.keys() == expected.keys()
     for name, rows in expected.items():

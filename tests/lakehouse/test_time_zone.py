@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.store.zone import lake_zone, zone_in_ledger
 from clwl_spark.lakehouse.views.stored import create_views
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.spark.conf import with_settings
-from clwl_spark.tables import COUNT_MARKS, TABLES
+from clwl_spark.tables import TABLES
 from clwl_spark.tables.backlogs import HELD_MARKS
 from clwl_spark.tables.days import date_sql, round_down, round_down_sql
 from clwl_spark.tables.timestamps import DAY, HOUR, from_epoch_micros, to_epoch_micros
@@ -155,9 +155,6 @@ def test_views_have_the_lakes_days_also_after_its_zone_is_corrected(lake, tmp_pa
     lake.daily(records=puts, feed="orders", period="2026-03-01/2026-12-01")
     if is_corrected:
         lake.init(time_zone=NEW_YORK)
-    # Nothing has to be counted again.
-    for marks in (COUNT_MARKS, HELD_MARKS):
-        assert not read_mark(lake.tables, marks).outdated(lake.tables)
     check_days(lake)
 
     stored = {name: lake.tables.in_memory(name) for name in TABLES}
@@ -172,7 +169,7 @@ def test_views_have_the_lakes_days_also_after_its_zone_is_corrected(lake, tmp_pa
     assert database.execute(distinct).fetchall() == [(sum(HOURS.values()), len(HOURS))]
 
     lake.maintain(expire_before="2026-03-08")
-    assert min(lake.tables.in_memory("path_counts")["put_date"].to_pylist()) == date(2026, 3, 8)
+    assert min(lake.tables.in_memory("final_counts")["put_date"].to_pylist()) == date(2026, 3, 8)
     assert queues(lake) == {"FAR": 23 + 25}
     late = hourly("2026-11-01", queue="Q")
     lake.daily(records=late, keep_repeated=True)
@@ -240,7 +237,6 @@ def test_a_catalogs_views_follow_the_lakes_zone(spark, tmp_path):
         lake.route(hops=8)
         create_views(lake.tables)
         lake.init(time_zone=NEW_YORK)
-        assert not read_mark(lake.tables, COUNT_MARKS).outdated(lake.tables)
         with with_settings(spark, {"spark.sql.session.timeZone": "Pacific/Auckland"}):
             for view, count in COUNTS.items():
                 query = f"SELECT put_date, {count} FROM {schema}.{view} GROUP BY 1"  # noqa: S608

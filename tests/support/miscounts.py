@@ -2,10 +2,10 @@
 
 from pyspark.sql import DataFrame
 
-from clwl_spark.lakehouse.counts.reading import Counts
+from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.validate import progress
 
 
-def miscounted_messages(counts: Counts) -> DataFrame:
-    with progress.open_totals(counts) as totals:
-        return progress.miscounted_messages(counts.lake, totals)
+def miscounted_messages(lake: Lake) -> DataFrame:
+    with progress.open_totals(lake) as totals:
+        return progress.miscounted_messages(lake, totals)

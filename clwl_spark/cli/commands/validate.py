@@ -219,7 +219,6 @@ class ValidateOptions(flags.PeriodOptions):
 
     def table_access(self) -> TableAccess:
         from clwl_spark.tables import (
-            COUNT_MARKS,
             GATE_FAILURES,
             GATE_MARKS,
             GATE_RESULTS,
@@ -229,12 +228,13 @@ class ValidateOptions(flags.PeriodOptions):
             OUTCOMES,
             SNAPSHOTS,
         )
+        from clwl_spark.tables.published import PUBLISHED_MARKS
 
         written = (GATE_RESULTS.name, GATE_FAILURES.name)
         if self.outcomes or self.observed:
             read = [MESSAGES, OUTCOMES, HOPS, *([OBSERVED_ROUTES] if self.observed else [])]
             if self.outcomes and not self.span and not self._gates_need_detail():
-                read += [COUNT_MARKS, GATE_MARKS]
+                read += [PUBLISHED_MARKS, GATE_MARKS]
             return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)
         return TableAccess(
             writes=(*written, SNAPSHOTS.name), scans_messages=True, needs=SNAPSHOTS.name

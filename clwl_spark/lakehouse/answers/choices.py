@@ -136,10 +136,8 @@ def find_choices(
 
 def _choices_on(path: Path, plans: Plans) -> Iterator[Choice]:
     target = (path[0][c.OBJECT_TYPE], path[0][c.OBJECT_NAME], path[0][c.OBJECT_QMGR])
-    # The outcomes repeat hop 1, unless the message was routed with --hops 0.
-    steps = [step for step in path if step[HOP] != OUTCOME_HOP] or path
     first_puts: dict[tuple[int, str], Row] = {}
-    for step in steps:
+    for step in path:
         hop = max(step[HOP], 1)
         plan = plans.get(step[c.PLAN_ID])
         # A reallocation puts a message again, but it remains a result of the hop's first put.
@@ -222,11 +220,11 @@ def channel_turns(
     turns: Counter[tuple[str, ...]] = Counter()
     for path_id, path in paths.items():
         messages = sum(bucket.messages for bucket in buckets.get(path_id, ()))
-        has_hops = any(step[HOP] != OUTCOME_HOP for step in path)
         for step in path:
             plan = plans.get(step[c.PLAN_ID])
             is_balanced = not (step[c.BOUND] or step[IS_REROUTED])
-            if plan and plan.has_remote_route and is_balanced and (step[HAPPENS] or not has_hops):
+            happens = step[HOP] == OUTCOME_HOP or step[HAPPENS]
+            if plan and plan.has_remote_route and is_balanced and happens:
                 qmgr = step[AT_QMGR] or step[c.QMGR]
                 turns[step[c.SNAPSHOT_ID], qmgr, *turn_of(step)] += messages
     return turns

@@ -9,14 +9,11 @@ from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
-from pyspark.sql import DataFrame
 
-from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.answers.days import day_of
-from clwl_spark.lakehouse.counts.held import has_held, held_counts
+from clwl_spark.lakehouse.counts.counting import Counted, count_messages, in_time_order
 from clwl_spark.lakehouse.counts.quarantined import quarantined_periods
-from clwl_spark.lakehouse.counts.reading import current_tables
-from clwl_spark.lakehouse.counts.stored import buckets_beyond
+from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
@@ -28,53 +25,38 @@ from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import (
     collect_rows,
     frame_from_arrow,
-    rows_at_hand,
-    to_arrow,
     where_in,
 )
 from clwl_spark.tables import HOP_ENDINGS, PATHS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
-    COUNT_KEY,
     DELAY,
     HELD_PATH_ID,
     HELD_PATHS,
-    OVERDRAWN,
     PART,
     REACHED_AT,
-    RECORDED_COUNTS,
     Evidence,
     Part,
 )
 from clwl_spark.tables.counts import (
-    BUCKET,
-    BYTES,
-    FIRST_PUT,
     LAST_PUT,
+    NOT_FOLLOWED,
+    OUTCOME_HOP,
     PATH_ID,
     PUT_DATE,
+    ROUTED_PATH_ID,
     STEP,
-    WEIGHT,
 )
-from clwl_spark.tables.hops import ENDING_ID, HAPPENS, ORDINAL
+from clwl_spark.tables.hops import ENDING_ID, ENDS, HAPPENS, HOP, ORDINAL
 from clwl_spark.tables.published import FINAL_COUNTS
 
 IS_REROUTED: Final = "is_rerouted"
 CONFIRMED: Final = Evidence.CONFIRMED.value
 CORRECTED: Final = Evidence.CORRECTED.value
 Path = Sequence[Row]
-"""The steps of a path in order, with the columns of the view `current_paths`."""
+"""The steps of a path in order, with the columns of `paths`, those of DELAY, and IS_REROUTED."""
 
 _SCHEMA: Final = FINAL_COUNTS.arrow(FINAL_COUNTS.names)
-_KEY: Final = [name for name in COUNT_KEY if name != PUT_DATE]
-_TOTALS: Final = {
-    WEIGHT: "sum",
-    BYTES: "sum",
-    FIRST_PUT: "min",
-    LAST_PUT: "max",
-    CONFIRMED: "sum",
-    CORRECTED: "sum",
-}
 _NOT_HELD: Final = {**dict.fromkeys(DELAY), IS_REROUTED: False}
 
 
@@ -85,12 +67,14 @@ class FinalCounts:
     Attributes:
         path_rows: the rows of `paths` that the counts name, and perhaps others.
         held_rows: the same for `held_paths`.
+        new_paths: those of the `path_rows` that the lake lacks.
     """
 
     lake: Lake
     counts: pa.Table
     path_rows: pa.Table
     held_rows: pa.Table
+    new_paths: pa.Table
 
     def by_day(self) -> Iterator[tuple[date, "FinalCounts"]]:
         """Yield each day that has counts with its part of them, in order."""
@@ -99,8 +83,8 @@ class FinalCounts:
 
     @cached_property
     def paths(self) -> Mapping[int, Path]:
-        """The paths that the counts name, by their ID."""
-        ids = self.counts[PATH_ID].unique().to_pylist()
+        """The paths that the messages take or had at their put, by their ID."""
+        ids = _path_ids(self.counts).to_pylist()
         held_rows = select_rows(self.held_rows, HELD_PATH_ID, ids)
         return as_paths(select_rows(self.path_rows, PATH_ID, ids), held_rows)
 
@@ -128,7 +112,10 @@ class FinalCounts:
 
 def as_paths(path_rows: pa.Table, held_rows: pa.Table) -> dict[int, Path]:
     """Group rows of `paths` and `held_paths` into paths. A repeated row counts once."""
-    steps = {(row[PATH_ID], row[STEP]): row | _NOT_HELD for row in path_rows.to_pylist()}
+    # Any other row of OUTCOME_HOP only repeats a first hop.
+    is_step = (pc.field(HOP) != OUTCOME_HOP) | (pc.field(ENDS) == NOT_FOLLOWED)
+    rows = path_rows.filter(is_step).to_pylist()
+    steps = {(row[PATH_ID], row[STEP]): row | _NOT_HELD for row in rows}
     for row in held_rows.to_pylist():
         is_recorded = row[c.ROUTE_SOURCE] == RouteSource.RECORDED
         steps[row[HELD_PATH_ID], row[STEP]] = row | {
@@ -147,113 +134,41 @@ def read_endings(lake: Lake, paths: Mapping[int, Path]) -> dict[int, Sequence[Ro
     return dict(group_by(sorted(rows, key=itemgetter(ORDINAL)), itemgetter(ENDING_ID)))
 
 
-def derive_final_counts(lake: Lake) -> FinalCounts:
-    """Derive the final counts of a lake's period from its counts as of the put.
+def read_final_counts(lake: Lake, outdated: TimeRanges) -> FinalCounts:
+    """Return a period's published counts, and count its `outdated` times and cut buckets now."""
+    stored, missing = stored_counts(lake, outdated)
+    counted = count_messages(lake, missing)
+    published = collect_rows(stored).select(_SCHEMA.names).cast(_SCHEMA)
+    counts = in_time_order(pa.concat_tables([published, counted.counts]))
 
-    Raises:
-        LakeStateError: more messages are held than were routed.
-    """
-    paths, routed = current_tables(lake)
-    parts = [_collect(routed)]
-    held_rows = _no_rows(HELD_PATHS)
-    if has_held(lake):
-        held_frame = held_counts(lake)
-        held = collect_rows(held_frame)
-        taken = held[HELD_PATH_ID]
-        parts.append(_conform(held.set_column(held.column_names.index(PATH_ID), PATH_ID, taken)))
-        left = {name: pc.negate(held[name]) for name in (WEIGHT, BYTES)}
-        parts.append(_conform(held, left))
-        referenced = read_referenced(lake, HELD_PATHS, held_frame, HELD_PATH_ID)
-        held_rows = _rows_with(referenced, HELD_PATHS, HELD_PATH_ID, taken)
-    if lake.count(RECORDED_COUNTS.name):
-        buckets = TimeRanges.during(lake.span).rounded(BUCKET)
-        recorded = collect_rows(lake.read_times(RECORDED_COUNTS.name, buckets))
-        parts.append(_conform(recorded.drop_columns(FIRST_PUT)))
-
-    counts = _sum_counts(lake, pa.concat_tables(parts))
-    return FinalCounts(lake, counts, _rows_with(paths, PATHS, PATH_ID, counts[PATH_ID]), held_rows)
-
-
-def read_final_counts(lake: Lake) -> FinalCounts:
-    """Return the published counts of a lake's period. Ten minutes that it cuts are derived."""
-    period = TimeRanges.during(lake.span)
-    stored = lake.read_times(FINAL_COUNTS.name, period.rounded(BUCKET))
-    counts = _collect(stored)
-    cut = (~period).rounded(BUCKET) & period.rounded(BUCKET)
-    if cut:
-        cut = buckets_beyond(counts.filter(cut.arrow_condition), period)
-    parts = [with_stored_paths(lake, counts.filter(~cut.arrow_condition) if cut else counts)]
-    parts += [derive_final_counts(lake.during(span)) for span in (cut & period).spans()]
-    return combine(parts)
-
-
-def with_stored_paths(lake: Lake, counts: pa.Table) -> FinalCounts:
-    """Add the stored paths that some rows of `final_counts` name."""
-    ids = counts[PATH_ID]
-    path_rows = {PATHS: _no_rows(PATHS), HELD_PATHS: _no_rows(HELD_PATHS)}
-    for table, column in ((PATHS, PATH_ID), (HELD_PATHS, HELD_PATH_ID)) if len(ids) else ():
-        referring = frame_from_arrow(lake.spark, pa.table({column: ids.unique()}))
-        referenced = read_referenced(lake, table, referring, column)
-        path_rows[table] = _rows_with(referenced, table, column, ids)
-    return FinalCounts(lake, counts, path_rows[PATHS], path_rows[HELD_PATHS])
-
-
-def combine(parts: Sequence[FinalCounts]) -> FinalCounts:
-    """Join the counts of several periods."""
-    return FinalCounts(
-        parts[0].lake,
-        pa.concat_tables(part.counts for part in parts).sort_by(c.PUT_TIME),
-        pa.concat_tables(part.path_rows for part in parts),
-        pa.concat_tables(part.held_rows for part in parts),
-    )
-
-
-def _sum_counts(lake: Lake, rows: pa.Table) -> pa.Table:
-    """Add up the routed messages, those that leave or join a path, and MQ's records of them."""
-    totals = rows.group_by(_KEY, use_threads=False).aggregate(list(_TOTALS.items()))
-    totals = totals.rename_columns({f"{name}_{total}": name for name, total in _TOTALS.items()})
-    # A period can leave out all messages of a row of records. A put without a time is rejected,
-    # so only another program can have routed one, and it belongs to no day.
-    totals = totals.filter(pc.field(FIRST_PUT).is_valid())
-    totals = totals.sort_by([(name, "ascending") for name in (c.PUT_TIME, *_KEY)])
-
+    # The stored dates are those of an earlier time zone, until the days are published again.
     zone = lake_zone(lake)
-    buckets = totals[c.PUT_TIME].cast(pa.int64()).combine_chunks().dictionary_encode()
+    buckets = counts[c.PUT_TIME].cast(pa.int64()).combine_chunks().dictionary_encode()
     dates = pa.array([day_of(start, zone) for start in buckets.dictionary.to_pylist()], pa.date32())
-    put_dates = dates.take(buckets.indices)
-    # Dropping a negative row would leave its messages on both of their paths.
-    overdrawn = put_dates.filter(pc.less(totals[WEIGHT], 0).combine_chunks())
-    if len(overdrawn):
-        raise LakeStateError(f"{OVERDRAWN}{overdrawn[0]}")
-
-    # A period can cut a row short, so that it has fewer messages than records.
-    corrected = pc.min_element_wise(totals[CORRECTED].fill_null(0), totals[WEIGHT])
-    others = pc.subtract(totals[WEIGHT], corrected)
-    confirmed = pc.min_element_wise(totals[CONFIRMED].fill_null(0), others)
-    return _conform(totals, {PUT_DATE: put_dates, CONFIRMED: confirmed, CORRECTED: corrected})
+    counts = counts.set_column(_SCHEMA.names.index(PUT_DATE), PUT_DATE, dates.take(buckets.indices))
+    return with_paths(lake, counted._replace(counts=counts))
 
 
-def _collect(counts: DataFrame) -> pa.Table:
-    return _conform(collect_rows(counts))
+def with_paths(lake: Lake, counted: Counted) -> FinalCounts:
+    """Add the stored paths that some counts name."""
+    counts, new_paths = counted
+    routed_ids = counts[ROUTED_PATH_ID].unique()
+    held_ids = counts.filter(pc.field(PATH_ID) != pc.field(ROUTED_PATH_ID))[PATH_ID].unique()
+    path_rows = pa.concat_tables([_rows_with(lake, PATHS, PATH_ID, routed_ids), new_paths])
+    held_rows = _rows_with(lake, HELD_PATHS, HELD_PATH_ID, held_ids)
+    return FinalCounts(lake, counts, path_rows, held_rows, new_paths)
 
 
-def _conform(rows: pa.Table, replaced: Mapping[str, pa.ChunkedArray] | None = None) -> pa.Table:
-    """Give rows the columns of `final_counts`. One that they lack is null."""
-    cells = {name: rows[name] for name in rows.column_names} | dict(replaced or {})
-    columns = [cells.get(field.name, pa.nulls(rows.num_rows, field.type)) for field in _SCHEMA]
-    return pa.table(columns, names=_SCHEMA.names).cast(_SCHEMA)
+def _path_ids(counts: pa.Table) -> pa.Array:
+    ids = [*counts[PATH_ID].chunks, *counts[ROUTED_PATH_ID].chunks]
+    return pa.chunked_array(ids, pa.int64()).unique()
 
 
-def _rows_with(rows: DataFrame, table: Table, column: str, ids: pa.ChunkedArray) -> pa.Table:
+def _rows_with(lake: Lake, table: Table, column: str, ids: pa.Array) -> pa.Table:
     """Collect a table's rows that have one of some IDs in a column."""
-    wanted = ids.unique().to_pylist()
-    if not wanted:
-        return _no_rows(table)
-    found = rows_at_hand(rows)
-    if found is None:
-        found = to_arrow(where_in(rows, column, wanted))
-    return select_rows(found, column, wanted).select(table.names).cast(table.arrow(table.names))
-
-
-def _no_rows(table: Table) -> pa.Table:
-    return table.arrow(table.names).empty_table()
+    schema = table.arrow(table.names)
+    if not len(ids):
+        return schema.empty_table()
+    referring = frame_from_arrow(lake.spark, pa.table({column: ids}))
+    rows = where_in(read_referenced(lake, table, referring, column), column, ids.to_pylist())
+    return collect_rows(rows).select(table.names).cast(schema)

@@ -14,26 +14,27 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.answers.days import day_of, days_within, times_of_days, whole_days
 from clwl_spark.lakehouse.answers.final_counts import (
     FinalCounts,
-    combine,
-    derive_final_counts,
     read_final_counts,
-    with_stored_paths,
+    with_paths,
 )
 from clwl_spark.lakehouse.answers.host_shares import DayShares
 from clwl_spark.lakehouse.answers.record import PublishedDays, unpublished_times
 from clwl_spark.lakehouse.answers.stretches import Stretches, stretches_before
 from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
+from clwl_spark.lakehouse.counts.counting import Counted, in_time_order
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import read_mark
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.rows import Row
 from clwl_spark.spark.frames import collect_rows, frame_from_arrow, is_known_empty
-from clwl_spark.tables import COUNT_MARKS, PATHS, Table
+from clwl_spark.tables import PATHS, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import FIRST_PUT, PUT_DATE, WEIGHT
+from clwl_spark.tables.counts import FIRST_PUT, PATH_ID, PUT_DATE, WEIGHT
 from clwl_spark.tables.published import FINAL_COUNTS, HOST_LOAD, HOST_SHARES, TRAFFIC
 from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 
@@ -62,8 +63,11 @@ def period_frames(
     # No row lacks a put time, so a period without a start need not leave such rows out.
     outside = ~period & TimeRanges.of([(FIRST + 1, END)])
     stored_times = ~whole_days(outside | unusable, zone)
+    if period & ~unusable:
+        _require_visible(lake, [*tables, PATHS] if FINAL_COUNTS in tables else tables)
 
-    derived: dict[Table, list[pa.Table]] = {table: [] for table in (*tables, PATHS)}
+    derived: dict[Table, list[pa.Table]] = {table: [] for table in tables}
+    new_paths: dict[int, Row] = {}
     for span in (period & ~stored_times).spans():
         part = lake.during(span)
         stretches = None
@@ -74,16 +78,27 @@ def period_frames(
                 derived[HOST_SHARES].append(shares.rows())
             for table, rows in _rows_of_counts(day, final, tables).items():
                 derived[table].append(rows)
-            if FINAL_COUNTS in tables and unusable:
-                derived[PATHS].append(final.path_rows)
+            if FINAL_COUNTS in tables:
+                new_paths |= {row[PATH_ID]: row for row in final.new_paths.to_pylist()}
 
     frames = {
         table.name: _with_rows(_stored_rows(lake, table, stored_times), derived[table])
         for table in tables
     }
-    if derived[PATHS]:
-        frames[PATHS.name] = _with_rows(lake.read_or_empty(PATHS.name), derived[PATHS])
+    if new_paths:
+        added = pa.Table.from_pylist(list(new_paths.values()), PATHS.arrow(PATHS.names))
+        frames[PATHS.name] = _with_rows(lake.read_or_empty(PATHS.name), [added])
     return frames
+
+
+def _require_visible(lake: Lake, tables: Collection[Table]) -> None:
+    """Raise if a table that the published days need looks missing, as a forbidden one can."""
+    for table in tables if PublishedDays.read(lake).versions else ():
+        if not lake.exists(table.name) and PublishedDays.read(lake).days:
+            raise LakeStateError(
+                f"table '{table.name}' of lake {lake.root} cannot be read. Get read access to all "
+                "of the lake's tables. If the table was deleted, run `clwl maintain` to rebuild it"
+            )
 
 
 def final_days(lake: Lake, *, is_current: bool = False) -> Iterator[tuple[date, FinalCounts]]:
@@ -95,13 +110,13 @@ def _final_days(lake: Lake, unusable: TimeRanges) -> Iterator[tuple[date, FinalC
     """Read a few days at a time, or derive them all if any has `unusable` put times."""
     period = TimeRanges.during(lake.span)
     if period & unusable:
-        yield from derive_final_counts(lake).by_day()
+        yield from read_final_counts(lake, uncounted_times(lake)).by_day()
         return
     zone = lake_zone(lake)
     days = days_within(PublishedDays.read(lake).days, period, zone)
     for first in range(0, len(days), _DAYS_AT_A_TIME):
         times = times_of_days(days[first : first + _DAYS_AT_A_TIME], zone)
-        yield from read_final_counts(lake.during(times.hull)).by_day()
+        yield from read_final_counts(lake.during(times.hull), NEVER).by_day()
 
 
 def read_stretches(lake: Lake, day: date) -> Stretches:
@@ -123,7 +138,8 @@ def with_earlier_paths(final: FinalCounts) -> FinalCounts:
     earlier = stored.filter(pc.field(FIRST_PUT).cast(pa.int64()) < since).cast(final.counts.schema)
     no_messages = pc.multiply(earlier[WEIGHT], 0)
     earlier = earlier.set_column(earlier.column_names.index(WEIGHT), WEIGHT, no_messages)
-    return combine([final, with_stored_paths(lake, earlier)])
+    counts = in_time_order(pa.concat_tables([earlier, final.counts]))
+    return with_paths(lake, Counted(counts, final.new_paths))
 
 
 def _unusable_times(lake: Lake, *, is_current: bool) -> TimeRanges:
@@ -132,7 +148,7 @@ def _unusable_times(lake: Lake, *, is_current: bool) -> TimeRanges:
         return ALWAYS
     if not is_current:
         return NEVER
-    return unpublished_times(lake) | read_mark(lake, COUNT_MARKS).outdated(lake)
+    return unpublished_times(lake) | uncounted_times(lake)
 
 
 def _rows_of_counts(

@@ -1,10 +1,11 @@
 """The lake's one record of which days are published, and which of them are out of date.
 
-It is a mark. Whoever changes the counts or the waits adds those put times to its `pending` ones,
-no later than the mark of that change. Their own marks notice what another program or a killed run
-has done to the messages' results, so that it is counted again, and so becomes pending here.
+It is a mark. Whoever changes the outcomes or the waits adds those put times to its `pending` ones,
+no later than the mark of that change. `held_marks` notices what another program or a killed run
+has done to the messages' results, so that they are followed again, and so become pending here.
 
-This mark itself watches the published tables, the snapshots and the time zone.
+This mark itself watches the published tables, the endings and plans, the snapshots and the time
+zone.
 """
 
 from collections import defaultdict
@@ -22,11 +23,14 @@ from clwl_spark.lakehouse.store.marks import Mark, Version, current_versions, re
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.tables import HOP_ENDINGS, ROUTE_CANDIDATES, ROUTE_PLANS
 from clwl_spark.tables.published import DAY_TABLES, PUBLISHED_MARKS
 from clwl_spark.tables.timestamps import FIRST
 
 _DAY: Final = "day "
 _ZONE: Final = "zone"
+LOOKED_UP: Final = (HOP_ENDINGS, ROUTE_PLANS, ROUTE_CANDIDATES)
+"""The paths refer to these tables. Adding rows to them changes no published day."""
 BEING_WRITTEN: Final = ""
 """The digest of a day whose rows may be either the old or the new ones."""
 
@@ -39,7 +43,7 @@ class PublishedDays:
         days: a digest of each published day's rows.
         pending: the put times whose counts or waits have changed since.
         inputs: the values of `input_digests` from which the days were derived.
-        versions: those of the published tables; empty while they are being written.
+        versions: those of the published tables and LOOKED_UP; empty while they are being written.
         number: counts the changes of the record; 0 = the lake has none yet.
     """
 
@@ -68,9 +72,9 @@ class PublishedDays:
         write_mark(lake, PUBLISHED_MARKS, Mark(self.versions, self.pending, number, digests))
 
     def outdated(self, lake: Lake, inputs: Mapping[str, str]) -> TimeRanges:
-        """Return the pending times, and those that a change of the `inputs` can affect."""
+        """Return the pending times, and those that changed `inputs`, endings or plans affect."""
         changed_keys = {key for key, _ in inputs.items() ^ self.inputs.items()}
-        if _ZONE in changed_keys:
+        if _ZONE in changed_keys or Mark(self.versions, NEVER).only(LOOKED_UP).outdated(lake):
             return ALWAYS
         if not changed_keys:
             return self.pending

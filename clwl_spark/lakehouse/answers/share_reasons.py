@@ -219,7 +219,7 @@ def _explain_no_route(host: str, own: Received, balance: Balance) -> tuple[Share
     return kind, standing.obstacle
 
 
-def _explain_deviation(  # noqa: PLR0911  (one for each reason, in the order of their likelihood)
+def _explain_deviation(  # noqa: C901, PLR0911  (one for each reason, the likeliest first)
     host: str, own: Received, totals: Received, balance: Balance, *, is_caught_up: bool
 ) -> tuple[ShareReason, str | None]:
     """Return why a route's share differs from the one that its weight gives it, if it does."""
@@ -228,20 +228,26 @@ def _explain_deviation(  # noqa: PLR0911  (one for each reason, in the order of 
 
     share = balance.fair_shares[host]
     deviation = abs(own.messages - share * totals.sums[_ROUTED])
-    if deviation <= max(balance.leeway(host), _TOLERANCE * totals.messages):
-        is_alone = len(balance.fair_shares) == 1 or balance.standing(host).weight is None
-        return ShareReason.ONLY_ROUTE if is_alone else ShareReason.WEIGHTS, None
-
     of_all = f"of {totals.messages} messages"
     bound = (
         ShareReason.BOUND,
         f"handles or groups had bound {totals.bound} {of_all}, {own.bound} to it",
     )
+    moved = (
+        ShareReason.MOVED,
+        f"a wait or the records of MQ decided the route of {totals.rerouted} {of_all}",
+    )
+    if deviation <= max(balance.leeway(host), _TOLERANCE * totals.messages):
+        if len(balance.fair_shares) == 1 or balance.standing(host).weight is None:
+            return ShareReason.ONLY_ROUTE, None
+        if _is_from_balancing(own, totals, share, deviation):
+            return ShareReason.WEIGHTS, None
+        return bound if totals.bound >= totals.rerouted else moved
+
     if 2 * abs(own.bound - share * totals.bound) >= deviation:
         return bound
     if totals.rerouted:
-        moved = f"a wait or the records of MQ decided the route of {totals.rerouted} {of_all}"
-        return ShareReason.MOVED, moved
+        return moved
     if balance.is_limited:
         return ShareReason.RECENTLY_USED, "CLWLMRUC keeps to the most recently used channels"
     if balance.has_host_ahead:
@@ -251,6 +257,18 @@ def _explain_deviation(  # noqa: PLR0911  (one for each reason, in the order of 
     if totals.bound:
         return bound
     return ShareReason.UNKNOWN, "the weights do not explain this share"
+
+
+def _is_from_balancing(own: Received, totals: Received, share: float, deviation: float) -> bool:
+    """Return whether the balancing gave a host its share, and not bindings or reallocations.
+
+    A share can be near its weight by chance, or because there are few messages.
+    """
+    unbalanced = totals.bound + totals.rerouted
+    if 2 * unbalanced > totals.sums[_ROUTED]:
+        return False
+    is_visible = deviation >= max(1, _TOLERANCE * totals.messages)
+    return not is_visible or 2 * abs(own.bound + own.rerouted - share * unbalanced) < deviation
 
 
 def _catching_up(host: str, balance: Balance) -> str:

@@ -1,12 +1,14 @@
 """What a plan means for each of its hosts, in MQ's words.
 
-The view `plan_hosts` says the same of every stored plan, for readers that have only SQL.
+The view `host_verdicts` takes its words from `obstacle_sql`.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from operator import itemgetter
+from string import Formatter
 from typing import Final
 
 from clwl_spark.lakehouse.store.lake import Lake
@@ -22,7 +24,7 @@ NO_HOST: Final = ""
 _DEFAULT_WEIGHT: Final = 50
 _SURVIVOR_PLACE: Final = 99
 _STATUS_RULES: Final = (8, 9, 10, 11)
-_CHANNEL_RULES: Final = (3, 7, *_STATUS_RULES, 13)
+CHANNEL_RULES: Final = (3, 7, *_STATUS_RULES, 13)
 """These rules can eliminate one of a host's channels, and leave it another."""
 _OBSTACLES: Final = {
     1: "the sender is not in cluster {missing_cluster}",
@@ -35,6 +37,13 @@ _OBSTACLES: Final = {
     13: "{route} has CLWLPRTY {channel_prty}, below {best[channel_prty]}",
     14: "the queue has CLWLPRTY {queue_prty}, below {best[queue_prty]}",
     EXIT: "the cluster workload exit removes it",
+}
+_FAILS: Final = "puts for channel {channel} fail with {put_reason}"
+_IS_DOWN: Final = "channel {channel} is {status}"
+_FIELDS_IN_SQL: Final = {
+    "missing_cluster": "CASE WHEN instance_shared THEN channel_cluster ELSE instance_cluster END",
+    "route": "CASE WHEN is_alias THEN 'the queue manager alias' ELSE 'channel ' || channel END",
+    "disabled": "CASE WHEN kind = 'TOPIC' THEN 'topic is PUB' ELSE 'queue is PUT' END",
 }
 
 
@@ -144,11 +153,29 @@ def _obstacle(candidate: Row, best: Row) -> str | None:
             disabled="topic is PUB" if candidate[c.KIND] == PlanKind.TOPIC else "queue is PUT",
         )
     if rule is None and candidate[c.PUT_REASON]:
-        return f"puts for channel {channel} fail with {candidate[c.PUT_REASON]}"
+        return _FAILS.format(**candidate)
     is_down = (candidate[c.STATUS_TIER] or 0) > 1 and not candidate[c.IS_LOCAL]
     if rule in _STATUS_RULES or is_down:
-        return f"channel {channel} is {candidate[c.STATUS]}"
+        return _IS_DOWN.format(**candidate)
     return None
+
+
+def obstacle_sql() -> str:
+    """Return `_obstacle` as SQL on `route_candidates`. The window `longest_first` gives `best`."""
+    cases = {f"eliminated_by = {rule}": text for rule, text in _OBSTACLES.items()}
+    cases["eliminated_by IS NULL AND put_reason <> 0"] = _FAILS
+    cases[f"eliminated_by IN {_STATUS_RULES} OR (status_tier > 1 AND NOT is_local)"] = _IS_DOWN
+    lines = ["CASE"]
+    for condition, text in cases.items():
+        parts = []
+        for words, field, _, _ in Formatter().parse(text):
+            if words:
+                parts.append(f"'{words}'")
+            if field:
+                value = re.sub(r"best\[(\w+)\]", r"first_value(\1) OVER longest_first", field)
+                parts.append(_FIELDS_IN_SQL.get(field, f"CAST({value} AS STRING)"))
+        lines.append(f"  WHEN {condition} THEN {' || '.join(parts)}")
+    return "\n    ".join([*lines, "END"])
 
 
 def _standing(candidates: Sequence[Row], *, is_copy: bool) -> Standing:
@@ -157,7 +184,7 @@ def _standing(candidates: Sequence[Row], *, is_copy: bool) -> Standing:
     last = [each for each in candidates if each["place"] == last_place]
     routes = [each for each in last if each["is_route"]]
     # A host that loses one of its channels loses that channel's share.
-    lost = [each for each in candidates if each[c.ELIMINATED_BY] in _CHANNEL_RULES]
+    lost = [each for each in candidates if each[c.ELIMINATED_BY] in CHANNEL_RULES]
     obstacle = _first_obstacle(last) or _first_obstacle(lost)
     weights = [] if is_copy else [each["weight"] for each in routes]
 

@@ -23,14 +23,22 @@ from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition, QueueType, SnapshotStatus
 from clwl_spark.routing.arrow_rows import as_tuples, columns_of
 from clwl_spark.routing.paths.model import ARRIVED
-from clwl_spark.rows import Row, pick
+from clwl_spark.rows import Row, only_keys, pick
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import QUEUES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import DELAYED_UNTIL, WAIT_CAUSE, WAIT_OBJECT, WAIT_QMGR
-from clwl_spark.tables.counts import BYTES, FIRST_PUT, OUTCOME_HOP, PATH_ID, PUT_DATE, WEIGHT
+from clwl_spark.tables.backlogs import COUNT_KEY, DELAYED_UNTIL, WAIT_CAUSE, WAIT_OBJECT, WAIT_QMGR
+from clwl_spark.tables.counts import (
+    BYTES,
+    FIRST_PUT,
+    OUTCOME_HOP,
+    PATH_ID,
+    PUT_DATE,
+    TOTALS,
+    WEIGHT,
+)
 from clwl_spark.tables.days import round_down
-from clwl_spark.tables.hops import CAUSE, COPIES, DISPOSITION, HOP
+from clwl_spark.tables.hops import CAUSE, COPIES, DISPOSITION, HOP, IS_EXPECTED
 from clwl_spark.tables.published import FINAL_COUNTS, HOST_LOAD, TRAFFIC
 from clwl_spark.tables.timestamps import HOUR, MINUTE, SECOND
 
@@ -47,7 +55,13 @@ _END_SCHEMA: Final = pa.schema(
         (DELAYED_UNTIL, _SCHEMA.field(FIRST_PUT).type),
     ]
 )
+_KEY: Final = [*COUNT_KEY, _IS_QUARANTINED]
+_TOTALS: Final = {
+    **only_keys(TOTALS, TRAFFIC.names),
+    **dict.fromkeys((CONFIRMED, CORRECTED), "sum"),
+}
 _UNKNOWN_END: Final = {
+    IS_EXPECTED: False,
     DISPOSITION: Disposition.UNKNOWN.value,
     "progress": Disposition.UNKNOWN.value,
     COPIES: 1.0,
@@ -59,17 +73,19 @@ _UNKNOWN_END: Final = {
 def traffic_rows(final: FinalCounts) -> pa.Table:
     """Return the rows of `traffic`: each row of counts, with each end of its path."""
     counts = final.counts.append_column(_IS_QUARANTINED, final.is_quarantined)
-    counts = counts.filter(pc.field(WEIGHT) > 0)
+    # Messages that were routed on different paths, or out of order, can share a row here.
+    groups = counts.filter(pc.field(WEIGHT) > 0).group_by(_KEY, use_threads=False)
+    counts = groups.aggregate(list(_TOTALS.items())).rename_columns([*_KEY, *_TOTALS])
     keys = [PATH_ID, _IS_QUARANTINED]
     ends = []
     for path_id, is_quarantined in as_tuples(
         counts.group_by(keys, use_threads=False).aggregate([])
     ):
-        path = final.paths.get(path_id)
-        if path:
-            put = {**pick(path[0], _PUT), _IS_QUARANTINED: is_quarantined}
-            found = _ends_of(path, final.endings, is_quarantined=is_quarantined)
-            ends += [_with_judgement(end) | put for end in found]
+        # The messages of a path that another program has deleted must not vanish with it.
+        path = final.paths.get(path_id, ())
+        put = pick(path[0], _PUT) if path else {PATH_ID: path_id}
+        found = _ends_of(path, final.endings, is_quarantined=is_quarantined)
+        ends += [with_judgement(end) | put | {_IS_QUARANTINED: is_quarantined} for end in found]
 
     ends_table = pa.Table.from_pylist(ends, _END_SCHEMA)
     cells = columns_of(counts.join(ends_table, keys, join_type="inner", use_threads=False))
@@ -98,11 +114,11 @@ def _ends_of(
             end["cause_object"] = step[WAIT_OBJECT]
         ends.append(end)
     if not (ends or is_quarantined):
-        ends = list(_ends_of_outcomes(path))
+        ends = list(ends_of_outcomes(path))
     return ends or [_UNKNOWN_END]
 
 
-def _ends_of_outcomes(path: Path) -> Iterator[Row]:
+def ends_of_outcomes(path: Path) -> Iterator[Row]:
     """Yield what the first hops show, for a path whose end is not stored, as after --hops 0."""
     for step in path:
         if step[HOP] != OUTCOME_HOP:
@@ -117,7 +133,8 @@ def _ends_of_outcomes(path: Path) -> Iterator[Row]:
         yield end
 
 
-def _with_judgement(end: Row) -> Row:
+def with_judgement(end: Row) -> Row:
+    """Add the columns of `traffic` that say whether an end is harm."""
     disposition = end[DISPOSITION] or Disposition.UNKNOWN.value
     return end | {
         DISPOSITION: disposition,

@@ -18,9 +18,8 @@ from clwl_spark.lakehouse.backlogs.channels import DOWN, is_capture, start_of_ca
 from clwl_spark.lakehouse.backlogs.corrections.trust import Trust
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.lakehouse.counts.dispositions import format_seconds
-from clwl_spark.lakehouse.counts.held import has_held
+from clwl_spark.lakehouse.counts.held import all_held_counts, has_held, held_counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.lookups import read_referenced
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.stored_snapshots.saves import read_saves
 from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
@@ -31,7 +30,6 @@ from clwl_spark.tables import CAPTURES, SNAPSHOTS, STATUS_EVENTS, STATUS_TABLES,
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     FAILS_NEXT,
-    HELD_COUNTS,
     HELD_PATH_ID,
     HELD_PATHS,
     IS_OVER_LIMIT,
@@ -41,7 +39,7 @@ from clwl_spark.tables.backlogs import (
     WAIT_END,
     Part,
 )
-from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, WEIGHT
+from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import (
@@ -228,7 +226,7 @@ def had_outage(lake: Lake) -> bool:
     if not has_held(lake):
         return False
     # Messages that MQ's records correct are held too, without any wait.
-    counts = lake.read_times(HELD_COUNTS.name, period.rounded(BUCKET))
+    counts = held_counts(lake)
     waits = lake.read(HELD_PATHS.name).where(F.col(PART) == Part.WAIT.value)
     return bool(waits.join(counts, HELD_PATH_ID).select(HELD_PATH_ID).take(1))
 
@@ -255,9 +253,8 @@ def _with_backlogs(lake: Lake, basis: Basis, capture_start: int, first_put: int)
     stays = F.isnull(WAIT_END) & (F.col(DISPOSITION) == Disposition.WAITING.value)
     fails = F.col(FAILS_NEXT) & (F.unix_micros(LEFT_AT) >= capture_start)
     waits = lake.read(HELD_PATHS.name).where(F.col(PART) == Part.WAIT.value)
-    # Most waits have ended without harm, and their counts need not be read.
     waits = waits.where(stays | fails | F.col(IS_OVER_LIMIT))
-    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID)
+    counts = all_held_counts(lake)
     rows = waits.join(counts, HELD_PATH_ID).where(F.unix_micros(FIRST_PUT) <= basis.last_put)
 
     # IS_OVER_LIMIT marks a message that would have found its queue full, had the outage lasted.

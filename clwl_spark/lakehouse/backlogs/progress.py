@@ -15,21 +15,21 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.backlogs.corrections.records import after_new_records
 from clwl_spark.lakehouse.backlogs.rows import SETTLED_AT, in_microseconds
+from clwl_spark.lakehouse.counts.held import all_held_counts
 from clwl_spark.lakehouse.counts.recount import sum_counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.lookups import read_referenced
 from clwl_spark.lakehouse.store.marks import Mark, read_mark
 from clwl_spark.lakehouse.store.sizing import sized_for
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.uncounted import COUNTED_TABLES
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.spark.frames import to_arrow
-from clwl_spark.tables import HOPS, SNAPSHOTS, STATUS_EVENTS
+from clwl_spark.tables import SNAPSHOTS, STATUS_EVENTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     DOWN_SINCE,
     DOWN_UNTIL,
-    HELD_COUNTS,
     HELD_MARKS,
     HELD_MESSAGES,
     HELD_PATH_ID,
@@ -43,12 +43,12 @@ from clwl_spark.tables.backlogs import (
 )
 from clwl_spark.tables.counts import FIRST_PUT
 from clwl_spark.tables.loading import AT
+from clwl_spark.tables.published import FINAL_COUNTS
 from clwl_spark.tables.timestamps import DAY
 
-RESULTS: Final = (HELD_PATHS, HELD_MESSAGES, HELD_COUNTS)
-WATCHED: Final = (HOPS, *RESULTS)
-"""Messages are followed again if these change. The mark also has a version of `path_counts`: the
-one from which the held counts are known to be subtractable."""
+RESULTS: Final = (HELD_PATHS, HELD_MESSAGES)
+WATCHED: Final = COUNTED_TABLES
+"""Messages are followed again if these change."""
 
 
 class OutdatedWaits(NamedTuple):
@@ -122,12 +122,11 @@ def unsettled_waits(lake: Lake, time: int, put_before: int) -> pa.Table:
         .withColumn(SETTLED_AT, F.when(is_open, END).otherwise(end))
         .where((F.col(PART) == Part.WAIT.value) & (F.col(SETTLED_AT) > time))
     )
-    counts = read_referenced(lake, HELD_COUNTS, waits, HELD_PATH_ID, PREDICTED_PATH_ID)
-    counts = counts.where(F.unix_micros(FIRST_PUT) < put_before)
+    counts = all_held_counts(lake).where(F.unix_micros(FIRST_PUT) < put_before)
     # Count a corrected message under its predicted path. The simulation then continues from its own
     # result, so that it does not matter where a run starts.
     counts = counts.withColumn(HELD_PATH_ID, F.coalesce(PREDICTED_PATH_ID, HELD_PATH_ID))
     counts = waits.select(HELD_PATH_ID).distinct().join(counts, HELD_PATH_ID)
-    with sized_for(lake, [HELD_COUNTS], ALWAYS):
+    with sized_for(lake, [FINAL_COUNTS], ALWAYS):
         rows = to_arrow(waits.join(sum_counts(counts, HELD_PATH_ID), HELD_PATH_ID))
     return in_microseconds(rows)

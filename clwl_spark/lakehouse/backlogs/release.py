@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import UTC, tzinfo
 from functools import partial
 from typing import NamedTuple
 
@@ -22,7 +21,6 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.backlogs.channels import (
     ChannelHistory,
     Crossings,
@@ -38,7 +36,6 @@ from clwl_spark.lakehouse.backlogs.corrections.records import (
     has_records,
     recorded_days,
 )
-from clwl_spark.lakehouse.backlogs.corrections.trust import count_evidence
 from clwl_spark.lakehouse.backlogs.graph import StepPlanner
 from clwl_spark.lakehouse.backlogs.messages import follow_messages
 from clwl_spark.lakehouse.backlogs.model import ReleasePlan
@@ -53,9 +50,8 @@ from clwl_spark.lakehouse.backlogs.progress import (
 from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, plan_privately
 from clwl_spark.lakehouse.backlogs.rows import ENDINGS
 from clwl_spark.lakehouse.backlogs.task import PATH_ROWS
-from clwl_spark.lakehouse.counts.held import count_held, overdrawn_times
-from clwl_spark.lakehouse.counts.recount import sum_counts, whole_buckets
-from clwl_spark.lakehouse.counts.writing import refresh_counts, replace_counts
+from clwl_spark.lakehouse.counts.held import count_held, held_counts
+from clwl_spark.lakehouse.counts.recount import single_counts, sum_counts, whole_buckets
 from clwl_spark.lakehouse.route.commit import write_endings
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.route.last_walk import take_plans
@@ -70,9 +66,8 @@ from clwl_spark.lakehouse.store.marks import (
     write_mark,
 )
 from clwl_spark.lakehouse.store.sizing import sized_for
-from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
-from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.planning.plans import RuleSet
@@ -84,10 +79,8 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.frames import collect_rows, frame_from_rows, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import (
-    COUNT_MARKS,
-    HOPS,
     MESSAGES,
-    PATH_COUNTS,
+    OUTCOMES,
     PATHS,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
@@ -101,12 +94,11 @@ from clwl_spark.tables.backlogs import (
     HELD_PATH_ID,
     HELD_PATHS,
     NO_OTHER_ROUTE,
-    RECORDED_COUNTS,
     RECORDED_RESULTS,
     WAIT_END,
 )
 from clwl_spark.tables.counts import (
-    BUCKET,
+    COUNTS,
     FIRST_PUT,
     LAST_PUT,
     LENGTH_CLASS,
@@ -116,7 +108,7 @@ from clwl_spark.tables.counts import (
 )
 from clwl_spark.tables.hops import ENDING_ID, HOP
 from clwl_spark.tables.published import PUBLISHED_MARKS
-from clwl_spark.tables.timestamps import DAY, FIRST, format_micros
+from clwl_spark.tables.timestamps import DAY, FIRST
 
 Announce = Callable[[TimeRanges], object]
 
@@ -135,7 +127,7 @@ class PlannedRelease(NamedTuple):
 
 
 class Followed(NamedTuple):
-    """The rows of `held_messages`, `held_counts` and `held_paths` that a simulation has made."""
+    """The rows of `held_messages` and `held_paths` that a simulation has made, and their counts."""
 
     messages: DataFrame
     counts: pa.Table
@@ -149,18 +141,11 @@ class _Rules(NamedTuple):
     walked: Mapping[str, pa.Table]
 
 
-class _Released(NamedTuple):
-    """The put times whose held messages were replaced, and those whose result has changed."""
-
-    replaced: TimeRanges = NEVER
-    changed: TimeRanges = NEVER
-
-
 class _Stored(NamedTuple):
     """What the lake has for the puts that are followed again: its mark, and their held counts.
 
     Attributes:
-        is_as_marked: the held messages and their counts are as a finished release has left them.
+        is_as_marked: the held messages are as a finished release has left them.
     """
 
     mark: Mark
@@ -170,14 +155,13 @@ class _Stored(NamedTuple):
     @property
     def may_have_messages(self) -> bool:
         """Whether `held_messages` may have rows for these puts."""
-        # Pending times mean that a run was killed. It can have stored messages without counts.
-        return bool(self.mark.pending or self.counts.num_rows)
+        return not self.is_as_marked or self.counts.num_rows > 0
 
 
 def release_backlogs(
     lake: Lake, exit_function: str = "", announce: Announce | None = None
 ) -> TimeRanges:
-    """Bring the counts up to date, follow the messages that wait, and apply MQ's records.
+    """Follow the messages that wait, and apply MQ's records.
 
     After a killed run, this is left to the command that resumes it.
 
@@ -188,13 +172,8 @@ def release_backlogs(
 
     Returns:
         The put times whose held result has changed, in whole buckets of the counts.
-
-    Raises:
-        LakeStateError: more messages are held than were routed, even after counting again.
     """
-    refresh_counts(lake)
-    # Without counts or a valid snapshot, there are no routed paths to follow.
-    if not lake.exists(COUNT_MARKS.name) or not snapshot_catalog(lake).refs:
+    if not lake.exists(OUTCOMES.name):
         return NEVER
     # These free the memory of the queries and checkpoints afterwards.
     with queries_released(lake.spark), releasing():
@@ -214,7 +193,7 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
     """
     mark = read_mark(lake, HELD_MARKS)
     # Nothing has been followed yet, so there is no result to delete and no mark to keep valid.
-    if not (mark.versions and all(lake.exists(table.name) for table in WATCHED)):
+    if not (mark.versions and all(lake.exists(table.name) for table in RESULTS)):
         yield
         return
     # The new mark has the versions after the block, so whatever is out of date now has to stay
@@ -228,10 +207,9 @@ def replacing_hops(lake: Lake, times: TimeRanges, *, expires: bool = False) -> I
         watched += RECORD_TABLES
     add_pending(lake, PUBLISHED_MARKS, times)
     if _has_results(lake, times):
-        _replace_results(lake, None, times)
-    if lake.count(HELD_COUNTS.name):
-        no_counts = lake.arrow_schema(HELD_COUNTS.name).empty_table()
-        _replace_held(lake, None, no_counts, times)
+        _replace_rows(lake, RECORDED_RESULTS, None, times)
+    if lake.count(HELD_MESSAGES.name):
+        _replace_rows(lake, HELD_MESSAGES, None, times)
     yield
     versions = {**mark.versions, **current_versions(lake, watched)}
     write_mark(lake, HELD_MARKS, Mark(versions, pending, mark.number + 1, mark.digests))
@@ -244,73 +222,37 @@ def _update(lake: Lake, exit_function: str, announce: Announce | None) -> TimeRa
     # Read first, so that a concurrent commit stays outdated.
     versions = current_versions(lake, RECORD_TABLES)
     new_evidence = after_new_evidence(mark, digests) | after_new_records(lake, mark)
-    outdated = mark.only(WATCHED).outdated(lake) | new_evidence
-    # The counts of all routed messages may have changed, so the held ones may no longer fit into
-    # them.
-    unchecked = _unchecked_times(lake, mark)
-    has_work = outdated or unchecked
-    last_run = newest_run(lake) if has_work else None
-    # Released messages are routed again, which must happen under the rules that routed them first.
-    if not last_run or is_running(lake) or (last_run["exit_function"] or "") != exit_function:
+    new_results = mark.only(WATCHED).outdated(lake)
+    outdated = new_results | new_evidence
+    if not outdated or is_running(lake):
+        return NEVER
+    has_hops = hop_limit(lake) > 0
+    if has_hops and not _can_follow(lake, exit_function):
         return NEVER
 
     if outdated.start == FIRST:  # The tables may be missing.
-        lake.create(RESULTS)
-    versions |= current_versions(lake, [HOPS])
-    rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
-
-    # Follow the outdated puts. The counts that this replaces have to be checked too.
+        lake.create([PATHS, *RESULTS])
+    versions |= current_versions(lake, [OUTCOMES, PATHS])
+    add_pending(lake, PUBLISHED_MARKS, new_results)
     changed = NEVER
-    if outdated:
-        replaced, changed = _release_from(
+    if has_hops:
+        rule_set = RuleSet(lake_semantics(lake), load_exit(exit_function))
+        changed = _release_from(
             lake, rule_set, outdated.start, announce, has_new_evidence=bool(new_evidence)
         )
-        unchecked |= replaced
-    changed |= _reconcile(lake, rule_set, unchecked, announce)
 
     # The mark is read again, because `_store` has written marks of its own in between.
-    versions |= current_versions(lake, [*RESULTS, PATH_COUNTS])
+    versions |= current_versions(lake, [*RESULTS, RECORDED_RESULTS])
     number = read_mark(lake, HELD_MARKS).number + 1
     write_mark(lake, HELD_MARKS, Mark(versions, NEVER, number, digests))
     return changed
 
 
-def _unchecked_times(lake: Lake, mark: Mark) -> TimeRanges:
-    """Return the put times whose held counts have yet to be checked against `path_counts`.
-
-    Readers subtract the held counts from `path_counts`, so no path may have more held messages than
-    routed ones. The check is due wherever `path_counts` has changed.
-    """
-    if not (lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name)):
-        return NEVER
-    # The mark has the version of `path_counts` at the last check, if there ever was one.
-    if PATH_COUNTS.name not in mark.versions:
-        return ALWAYS
-    return mark.only([PATH_COUNTS]).outdated(lake)
-
-
-def _reconcile(
-    lake: Lake, rule_set: RuleSet, times: TimeRanges, announce: Announce | None
-) -> TimeRanges:
-    """Recount the times at which `held_counts` exceeds `path_counts`, and return those that change.
-
-    The two tables are written at different times, so they can disagree. For example, if a row of
-    `messages` is deleted in between, only one of them knows its length.
-    """
-    overdrawn = overdrawn_times(lake, times)
-    if not overdrawn:
-        return NEVER
-    # Derive both tables again from the same messages: first `path_counts`, then the held counts.
-    replace_counts(lake, overdrawn)
-    replaced, changed = _release_from(lake, rule_set, overdrawn.start, announce)
-    # Following again can reach other buckets with deleted messages.
-    replace_counts(lake, overdrawn_times(lake, replaced))
-    if overdrawn_times(lake, replaced | overdrawn):
-        raise LakeStateError(
-            f"lake {lake.root} has more held messages than routed ones. Run `clwl restate --from "
-            f"{format_micros(overdrawn.start)}` to route them again"
-        )
-    return changed
+def _can_follow(lake: Lake, exit_function: str) -> bool:
+    """Return whether released messages can be routed again, under the rules that routed them."""
+    last_run = newest_run(lake)
+    has_same_exit = last_run is not None and (last_run["exit_function"] or "") == exit_function
+    return has_same_exit and bool(snapshot_catalog(lake).refs)
 
 
 def _release_from(
@@ -320,29 +262,31 @@ def _release_from(
     announce: Announce | None,
     *,
     has_new_evidence: bool = False,
-) -> _Released:
+) -> TimeRanges:
     """Follow the puts from a time on, and any earlier ones whose result can change with them.
 
     `announce` is called with put times before their result changes. `has_new_evidence` means that
     snapshots, events or records have changed, and not only the hops.
+
+    Return the put times whose result has changed.
     """
     catalog = snapshot_catalog(lake)
     # Nothing can wait unless some stored ending waits or blocks, or a later capture shows a
     # backlog.
     has_waits = holding_endings(lake) or captured_backlogs(lake, catalog, since)
     if not (has_waits or _depends_on_records(lake, since)):
-        return _Released()
+        return NEVER
 
     rules = _Rules(rule_set, take_plans(lake, rule_set))
     since, waits = _first_affected_put(lake, rules, since, has_new_evidence=has_new_evidence)
-    # This tunes Spark for the number of hops that are read.
-    with sized_for(lake, [HOPS], TimeRanges.of([(since, END)])):
+    # This tunes Spark for the number of messages that are read.
+    with sized_for(lake, [OUTCOMES], TimeRanges.of([(since, END)])):
         return _replace_from(lake, rules, since, waits, announce)
 
 
 def _replace_from(
     lake: Lake, rules: _Rules, since: int, waits: pa.Table, announce: Announce | None
-) -> _Released:
+) -> TimeRanges:
     """Simulate the waits of the puts from a time on, apply MQ's records, and store the result."""
     catalog = snapshot_catalog(lake)
     stored = _read_stored(lake, since)
@@ -356,7 +300,10 @@ def _replace_from(
         # The messages that are followed again must not also count as a backlog.
         if waits.filter((pc.field(FIRST_PUT) < since) & (pc.field(LAST_PUT) >= since)).num_rows:
             waits = unsettled_waits(lake, since, put_before=since)
-        traffic = read_traffic(lake, paths, since, hop_limit(lake), recorded_crossings(lake, since))
+        puts = lake.read_times(OUTCOMES.name, TimeRanges.of([(since, END)]))
+        puts = single_counts(puts.where(F.col(c.COPY_NUMBER) == 0), COUNTS.names)
+        crossings = recorded_crossings(lake, since)
+        traffic = read_traffic(lake, paths, puts, since, hop_limit(lake), crossings)
         # A depth limits only the messages that were put before it was displayed.
         captures = {
             snapshot.snapshot_id: FactTimes.read(lake, snapshot.snapshot_id)
@@ -371,20 +318,19 @@ def _replace_from(
 
     held = followed.messages if followed else None
     corrected = correct_messages(lake, rules.rule_set, since, paths, held)
+    counts = HELD_COUNTS.arrow(HELD_COUNTS.names).empty_table()
     if followed and corrected.held is held:
-        counts = _conform(lake, HELD_COUNTS, followed.counts)
-    else:
-        counts = _count(lake, corrected.held, HELD_COUNTS, count_held)
+        counts = followed.counts
+    elif corrected.held is not None:
+        counts = to_arrow(count_held(corrected.held))
     return _store(lake, corrected, counts, stored, TimeRanges.of([(since, END)]), announce)
 
 
 def _read_stored(lake: Lake, since: int) -> _Stored:
     mark = read_mark(lake, HELD_MARKS)
-    buckets = TimeRanges.of([(since, END)]).rounded(BUCKET)
-    counts = collect_rows(lake.read_times(HELD_COUNTS.name, buckets))
-    # The first ten-minute bucket can also have rows that end before `since`.
-    counts = counts.filter(pc.field(LAST_PUT).cast(pa.int64()) >= since)
-    is_as_marked = not mark.only([HELD_MESSAGES, HELD_COUNTS]).outdated(lake)
+    period = TimeRanges.of([(since, END)]).hull
+    counts = collect_rows(held_counts(replace(lake, span=period)))
+    is_as_marked = not mark.only([HELD_MESSAGES]).outdated(lake)
     return _Stored(mark, counts, is_as_marked)
 
 
@@ -395,7 +341,7 @@ def _store(
     old: _Stored,
     times: TimeRanges,
     announce: Announce | None,
-) -> _Released:
+) -> TimeRanges:
     """Replace the held messages and recorded results of some put times, after `announce`.
 
     In `new`, `held` and `results` are None if there are none.
@@ -404,7 +350,7 @@ def _store(
     replaces_held = new.held is not None or old.may_have_messages
     replaces_results = new.results is not None or _has_results(lake, times)
     if not (replaces_held or replaces_results):
-        return _Released()
+        return NEVER
 
     changed = _changed_times(old.counts, new_counts)
     if changed and announce:
@@ -417,12 +363,11 @@ def _store(
     if new.held is not None and old.is_as_marked and not old.counts.num_rows:
         # These times have no rows yet, and on Spark an append saves several jobs.
         lake.append(HELD_MESSAGES.name, new.held.select(*HELD_MESSAGES.names))
-        lake.append(HELD_COUNTS.name, new_counts)
     elif replaces_held:
-        _replace_held(lake, new.held, new_counts, times)
+        _replace_rows(lake, HELD_MESSAGES, new.held, times)
     if replaces_results:
-        _replace_results(lake, new.results, times)
-    return _Released(times, changed)
+        _replace_rows(lake, RECORDED_RESULTS, new.results, times)
+    return changed
 
 
 def _can_wait(
@@ -475,18 +420,17 @@ def _start_of_exchanges(lake: Lake, catalog: SnapshotCatalog, time: int) -> int:
 
 
 def read_traffic(
-    lake: Lake, paths: pa.Table, since: int, hops: int, crossings: Crossings
+    lake: Lake, paths: pa.Table, counts: DataFrame, since: int, hops: int, crossings: Crossings
 ) -> Traffic:
     """Sum the puts from a time on by path and traits, and keep the `paths` that they use.
 
-    `hops` is the lake's hop limit.
+    `counts` have the puts on their paths as of the put, and `hops` is the lake's hop limit.
 
     Traits are the bind option, persistence and length class. `crossings` has the times at which MQ
     recorded a message beyond each channel, and is only passed on.
     """
     times = TimeRanges.of([(since, END)])
-    counts = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET))
-    counts = counts.where(F.unix_micros(FIRST_PUT) >= since)
+    counts = counts.where(F.isnotnull(PATH_ID) & (F.unix_micros(FIRST_PUT) >= since))
     sums = sum_counts(counts, PATH_ID, c.BIND, c.PERSISTENT, LENGTH_CLASS)
     # The counts do not show groups, so the same query searches the messages. If it finds a group,
     # it adds a row without a path.
@@ -505,7 +449,7 @@ def _follow(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> Followed |
     # `starts` has the first steps of each path that can be affected.
     if not planned.plan.starts:
         return None
-    followed = follow_planned(lake, planned, traffic, lake_zone(lake))
+    followed = follow_planned(lake, planned, traffic)
     rows = followed.path_rows
     # As in routing, the plan of a final delivery is not stored.
     plan_ids = {row[c.PLAN_ID] for row in rows if not row[c.IS_LOCAL]}
@@ -519,10 +463,8 @@ def plan_release(lake: Lake, rule_set: RuleSet, traffic: Traffic) -> PlannedRele
     return plan_privately(partial(_plan, _Rules(rule_set, {}), None, traffic), lake, rule_set)
 
 
-def follow_planned(
-    lake: Lake, planned: PlannedRelease, traffic: Traffic, zone: tzinfo = UTC
-) -> Followed:
-    """Simulate the planned paths. Nothing is stored. `zone` gives the counts their dates."""
+def follow_planned(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> Followed:
+    """Simulate the planned paths. Nothing is stored."""
     # `starts` has a key for each path that can be affected.
     path_ids = list(planned.plan.starts)
 
@@ -539,11 +481,11 @@ def follow_planned(
     # One query returns both the counts and the paths.
     held = results.where(F.isnull(PATH_ROWS)).drop(PATH_ROWS)
     encoded = results.select(PATH_ROWS).dropna()
-    both = to_arrow(count_held(held, zone).unionByName(encoded, allowMissingColumns=True))
-    held_counts = both.filter(both[PATH_ROWS].is_null()).drop_columns(PATH_ROWS)
-    held_paths = set(held_counts[HELD_PATH_ID].to_pylist())
+    both = to_arrow(count_held(held).unionByName(encoded, allowMissingColumns=True))
+    new_counts = both.filter(both[PATH_ROWS].is_null()).drop_columns(PATH_ROWS)
+    held_paths = set(new_counts[HELD_PATH_ID].to_pylist())
     rows = (row for path in both[PATH_ROWS].drop_null().to_pylist() for row in json.loads(path))
-    return Followed(held, held_counts, [row for row in rows if row[HELD_PATH_ID] in held_paths])
+    return Followed(held, new_counts, [row for row in rows if row[HELD_PATH_ID] in held_paths])
 
 
 def _restart(
@@ -599,23 +541,6 @@ def _store_paths(lake: Lake, rows: Sequence[Row]) -> None:
         lake.update(table, updates, {HELD_PATH_ID: HELD_PATH_ID, STEP: STEP})
 
 
-def _count(
-    lake: Lake,
-    held: DataFrame | None,
-    table: Table,
-    count: Callable[[DataFrame, tzinfo], DataFrame],
-) -> pa.Table:
-    """Return the rows of `table` that `count` makes of the messages, if there are any."""
-    if held is None:
-        return lake.arrow_schema(table.name).empty_table()
-    return _conform(lake, table, to_arrow(count(held, lake_zone(lake))))
-
-
-def _conform(lake: Lake, table: Table, counts: pa.Table) -> pa.Table:
-    schema = lake.arrow_schema(table.name)
-    return counts.select(schema.names).cast(schema)
-
-
 def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
     gained: Counter[tuple[int, int]] = Counter()
     for counts, sign in ((old_counts, -1), (new_counts, 1)):
@@ -627,18 +552,10 @@ def _changed_times(old_counts: pa.Table, new_counts: pa.Table) -> TimeRanges:
     return whole_buckets(bucket for (bucket, _), messages in gained.items() if messages)
 
 
-def _rows_for(lake: Lake, table: Table, rows: DataFrame | None) -> DataFrame | pa.Table:
-    return (
-        lake.arrow_schema(table.name).empty_table() if rows is None else rows.select(*table.names)
-    )
-
-
-def _replace_held(lake: Lake, held: DataFrame | None, counts: pa.Table, times: TimeRanges) -> None:
-    """Replace the `held_messages` of some put times, and their counts. None deletes them."""
-    lake.replace_times(HELD_MESSAGES.name, _rows_for(lake, HELD_MESSAGES, held), times)
-    # A count's put_time is the start of its bucket, which `times` can cut. So its first put
-    # decides.
-    lake.replace_times(HELD_COUNTS.name, counts, times, FIRST_PUT)
+def _replace_rows(lake: Lake, table: Table, rows: DataFrame | None, times: TimeRanges) -> None:
+    """Replace a table's rows of some put times. None deletes them."""
+    no_rows = lake.arrow_schema(table.name).empty_table()
+    lake.replace_times(table.name, no_rows if rows is None else rows.select(*table.names), times)
 
 
 def _depends_on_records(lake: Lake, since: int) -> bool:
@@ -656,13 +573,3 @@ def _has_results(lake: Lake, times: TimeRanges) -> bool:
         return False
     results = lake.read_times(RECORDED_RESULTS.name, times)
     return not is_known_empty(results) and bool(results.select(c.PUT_SEQ).take(1))
-
-
-def _replace_results(lake: Lake, results: DataFrame | None, times: TimeRanges) -> None:
-    """Replace the `recorded_results` of some put times, and their counts. None deletes them."""
-    rows = _rows_for(lake, RECORDED_RESULTS, results)
-    counts = _count(lake, results, RECORDED_COUNTS, count_evidence)
-    # A count's put_time is the start of its bucket, which `times` can cut. So its first put
-    # decides.
-    lake.replace_times(RECORDED_COUNTS.name, counts, times, FIRST_PUT)
-    lake.replace_times(RECORDED_RESULTS.name, rows, times)

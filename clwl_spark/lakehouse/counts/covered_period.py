@@ -16,8 +16,10 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import outermost_times
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.rows import without_empty
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, OUTCOME_HOP
@@ -76,13 +78,13 @@ def covered_period(lake: Lake, table: str = OUTCOMES.name) -> CoveredPeriod:
     """Return a lake's period, with the first and last put that a table has in it."""
     # Each message stands for a range of one time, so that it can be combined with rows of counts.
     first_and_last = (c.PUT_TIME, F.col(c.PUT_TIME).alias(LAST_PUT))
-    stored = stored_counts(lake) if table == OUTCOMES.name else None
-    if stored is not None:
-        # The table is read only for the times that the stored counts do not cover. `edges` are
-        # those in the ten-minute buckets that the period cuts.
-        uncounted = lake.read_times(table, stored.outdated | stored.edges).select(*first_and_last)
-        counted = stored.counts.select(FIRST_PUT, LAST_PUT)
-        return period_of(uncounted.union(counted), lake.span)
+    if table == OUTCOMES.name:
+        counts, missing = stored_counts(lake, uncounted_times(lake))
+        if not is_known_empty(counts):
+            rows = counts.select(F.col(FIRST_PUT).alias(c.PUT_TIME), LAST_PUT)
+            if missing:
+                rows = rows.union(lake.read_times(table, missing).select(*first_and_last))
+            return period_of(rows, lake.span)
     if lake.span:
         return period_of(lake.read_or_empty(table).select(*first_and_last), lake.span)
 

@@ -45,7 +45,7 @@ from clwl_spark.spark.frames import distinct_rows, frame_from_arrow, frame_from_
 from clwl_spark.tables import HOP_ENDINGS, HOPS, STATUS_TABLES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import DELAYED_UNTIL
-from clwl_spark.tables.counts import LAST_PUT, OUTCOME_HOP, WEIGHT
+from clwl_spark.tables.counts import LAST_PUT, NOT_FOLLOWED, OUTCOME_HOP, WEIGHT
 from clwl_spark.tables.hops import (
     AT_QMGR,
     CAUSE,
@@ -63,7 +63,6 @@ from clwl_spark.tables.hops import (
 )
 from clwl_spark.tables.timestamps import SECOND
 
-NOT_FOLLOWED: Final = "NOT_FOLLOWED"
 QUARANTINED: Final = "QUARANTINED"
 _FOLLOW: Final = f"`clwl route --hops {DAILY_HOPS}` or `clwl daily`"
 _OWED_HOP: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.MESSAGE_ID, c.SNAPSHOT_ID, HOP)
@@ -247,7 +246,7 @@ class DispositionCounts:
 
     def _without_status(self, ending: Ending) -> str:
         """Name what lacks a status, so that a sender which has some does not seem to have none."""
-        if ending.qmgr in self.scraped_senders:
+        if ending.channel and ending.qmgr in self.scraped_senders:
             return f"{ending.channel} on {ending.qmgr}"
         if ending.qmgr in self.captured_senders:
             return f"{ending.qmgr} at the time of some messages"
@@ -576,8 +575,6 @@ def _without_scraped_assumptions(lake: Lake, counts: DispositionCounts) -> Dispo
     until = micros_or(lake.span.until, END)
     listed = {channel for channel, time in first_listings(lake).items() if time < until}
     scraped = {qmgr for qmgr, _ in listed}
-    # A note that names no channel is about its sender as a whole.
-    listed |= {(qmgr, "") for qmgr in scraped}
     others = [
         count
         for count in counts.counts

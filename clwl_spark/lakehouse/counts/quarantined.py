@@ -5,16 +5,12 @@ The view `quarantined_periods` has the same periods for readers that have only S
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import reduce
-
-from pyspark.sql import DataFrame
 
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.catalog import SnapshotCatalog, SnapshotHead, snapshot_catalog
-from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 
@@ -50,12 +46,6 @@ def _periods_of(lake: Lake) -> list[tuple[SnapshotHead, TimeSpan]]:
     return [(head, span) for head, span in periods if span.overlaps(lake.span)]
 
 
-def quarantined_frame(lake: Lake) -> DataFrame:
-    """Return the rows of the view `quarantined_periods` for a lake's period, without a query."""
-    rows = [(head.snapshot_id, span.since, span.until) for head, span in _periods_of(lake)]
-    return frame_from_rows(lake.spark, rows, "snapshot_id string, since timestamp, until timestamp")
-
-
 def split_at_quarantines(counts: Counts) -> list[tuple[Counts, bool]]:
     """Divide counts into parts, each with whether its snapshot is quarantined.
 
@@ -79,8 +69,3 @@ def split_at_quarantines(counts: Counts) -> list[tuple[Counts, bool]]:
                 part = read_counts(lake.during(span), counts.grain)
             parts.append((replace(part, looks_up_plans=counts.looks_up_plans), is_quarantined))
     return parts
-
-
-def current_in_parts(counts: Counts) -> DataFrame:
-    """Return `counts.current` with no row that spans the start or the end of a quarantine."""
-    return reduce(DataFrame.union, (part.current for part, _ in split_at_quarantines(counts)))

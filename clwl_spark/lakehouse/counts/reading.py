@@ -1,12 +1,10 @@
-"""Read a period's routed messages as weighted rows: stored counts, completed from the detail.
+"""Read a period's routed messages as weighted rows: its counts, joined to their paths.
 
 A *weighted* row stands for as many messages as its weight says. The *detail* is the tables that
 have rows for each message. A *bucket* is the ten minutes that one row of counts covers.
 
-The counts are stored in `path_counts`, and refer to rows of `paths`. A path has rows of `hops`, and
-its rows of `outcomes` with the hop number OUTCOME_HOP. Its STEP 1 is its first row. The *edges* are
-the buckets that a period cuts. A message is *held* if it takes another path than its stored one,
-because it waited or because MQ's records correct it.
+A path has rows of `hops`. If its messages were not followed, it has only their outcome, with the
+hop number OUTCOME_HOP.
 """
 
 from collections.abc import Sequence
@@ -19,36 +17,32 @@ import pyarrow as pa
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.counts.counting import count_messages
 from clwl_spark.lakehouse.counts.held import (
     CURRENT,
-    current_counts,
     current_hops,
     has_held,
     without_delay,
 )
-from clwl_spark.lakehouse.counts.recount import bucket_start, read_results, recount, sum_counts
-from clwl_spark.lakehouse.counts.stored import StoredCounts, stored_counts
+from clwl_spark.lakehouse.counts.recount import bucket_start, sum_counts
+from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
-from clwl_spark.lakehouse.store.marks import current_versions, read_mark
+from clwl_spark.lakehouse.store.marks import current_versions
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.uncounted import COUNTED_TABLES, uncounted_times
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.algorithm.resolution import REQUEST
 from clwl_spark.spark.frames import (
-    distinct_values,
     frame_from_arrow,
     is_known_empty,
-    rows_at_hand,
     to_arrow,
 )
 from clwl_spark.spark.materialize import checkpoint, once_per_block
 from clwl_spark.tables import (
-    COUNT_MARKS,
     HOPS,
     MESSAGES,
-    OUTCOMES,
-    PATH_COUNTS,
     PATHS,
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
@@ -56,23 +50,30 @@ from clwl_spark.tables import (
     Table,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MESSAGES
+from clwl_spark.tables.backlogs import (
+    HELD_PATH_ID,
+    HELD_PATHS,
+    PART,
+    Part,
+)
 from clwl_spark.tables.counts import (
     BUCKET,
-    BYTES,
     FIRST_PUT,
     LAST_PUT,
     LENGTH_CLASS,
     LONGEST,
+    NOT_FOLLOWED,
     OUTCOME_HOP,
     PATH_ID,
     PUT_DATE,
-    SIZED,
+    ROUTED_PATH_ID,
     STEP,
+    STEP_NAMES,
     WEIGHT,
 )
 from clwl_spark.tables.days import is_utc, round_down_sql
 from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, ENDS, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.published import FINAL_COUNTS
 from clwl_spark.tables.routing import FIRST_HOPS, PUT_COLUMNS
 from clwl_spark.tables.timestamps import HOUR
 from clwl_spark.time_options import ALL_TIME
@@ -81,40 +82,60 @@ TOTAL_TIMES: Final = (FIRST_PUT, LAST_PUT)
 """The columns of `Counts.totals` with the first and last put time, in microseconds."""
 _MAX_PLANS: Final = 200_000
 """Up to this many plans are read into memory."""
-_SOURCES: Final = (OUTCOMES, HOPS, PATH_COUNTS, HELD_MESSAGES, HELD_COUNTS)
-_MAX_LISTED_PATHS: Final = 500
-_MANY_PATH_ROWS: Final = 20_000
-_LENGTHS: Final = (c.QMGR, c.PUT_SEQ, c.PUT_TIME, SIZED, BYTES)
+_SOURCES: Final = (*COUNTED_TABLES, FINAL_COUNTS)
 
 
-def current_tables(lake: Lake, *, all_paths: bool = False) -> tuple[DataFrame, DataFrame]:
-    """Return `paths` and `path_counts` for a lake's period.
+class CurrentCounts(NamedTuple):
+    """The rows of `final_counts` for a lake's period, and at least the `paths` that they name."""
 
-    Counts that are missing or out of date are derived from the detail.
+    counts: DataFrame
+    paths: DataFrame
 
-    The paths of other periods may be left out, unless `all_paths` is true.
-    """
-    stored = stored_counts(lake)
-    if stored is None:
-        return recount(lake, TimeRanges.during(lake.span))
-    paths = lake.read(PATHS.name) if all_paths else paths_of(lake, stored.counts)
-    return _with_recounted(lake, paths, stored.counts, stored.outdated | stored.edges)
+
+def current_counts(lake: Lake) -> CurrentCounts:
+    """Return the counts of a lake's period. Those that are missing or outdated are counted now."""
+    stored, missing = stored_counts(lake, uncounted_times(lake))
+    counted = count_messages(lake, missing)
+    counts = with_rows_added(stored, counted.counts)
+    return CurrentCounts(counts, with_rows_added(paths_of(lake, counts), counted.new_paths))
+
+
+def with_rows_added(stored: DataFrame, rows: pa.Table) -> DataFrame:
+    """Return a table's stored rows together with some that it lacks."""
+    if not rows.num_rows:
+        return stored
+    added = frame_from_arrow(stored.sparkSession, rows)
+    # Sail fails on some unions with no rows, and cannot combine those that readers add to this one.
+    return (
+        added if is_known_empty(stored) else checkpoint(stored.select(*added.columns).union(added))
+    )
 
 
 def paths_of(lake: Lake, counts: DataFrame) -> DataFrame:
     """Return at least the rows of `paths` that the counts of a lake's period refer to."""
-    return read_referenced(lake, PATHS, counts, PATH_ID) if lake.span else lake.read(PATHS.name)
+    if not lake.span:
+        return lake.read_or_empty(PATHS.name)
+    return read_referenced(lake, PATHS, as_routed(counts), PATH_ID)
 
 
-def _with_recounted(
-    lake: Lake, paths: DataFrame, counts: DataFrame, times: TimeRanges
-) -> tuple[DataFrame, DataFrame]:
-    """Add the paths and counts of some put times, derived from the detail."""
-    if not times:
-        return paths, counts
-    more_paths, more_counts = recount(lake, times)
-    # Readers filter these rows and add further unions, which Sail's optimizer cannot combine.
-    return checkpoint(paths.unionByName(more_paths)), checkpoint(counts.unionByName(more_counts))
+def as_routed(counts: DataFrame) -> DataFrame:
+    """Move the messages in rows of `final_counts` back to the paths that they had at the put."""
+    return counts.withColumn(PATH_ID, F.col(ROUTED_PATH_ID))
+
+
+def _steps(paths: DataFrame) -> DataFrame:
+    """Leave out the rows of `paths` that only repeat a first hop as an outcome."""
+    return paths.where((F.col(HOP) != OUTCOME_HOP) | (F.col(ENDS) == NOT_FOLLOWED))
+
+
+def with_held_paths(lake: Lake, paths: DataFrame, counts: DataFrame) -> DataFrame:
+    """Add the hops of the `held_paths` that some counts name, and the columns of a delay."""
+    paths = without_delay(paths.select(PATH_ID, STEP, *STEP_NAMES))
+    ids = counts.select(F.col(PATH_ID).alias(HELD_PATH_ID))
+    held = read_referenced(lake, HELD_PATHS, ids, HELD_PATH_ID).where(
+        F.col(PART) != Part.WAIT.value
+    )
+    return paths.union(held.withColumnRenamed(HELD_PATH_ID, PATH_ID).select(*paths.columns))
 
 
 @dataclass(frozen=True)
@@ -125,19 +146,19 @@ class Counts:
     from `put_time` to `last_put`. Names can be those of a class, such as AMQ.*.
 
     Attributes:
-        stored: the rows that come from counts.
-        detail: the put times whose rows come from the detail, each with the weight 1.
+        stored: the rows as of the put; None = each message is read from the detail.
         condition: selects some of the messages.
         looks_up_plans: only the plans that the messages use are read.
         grain: as for `read_counts`.
+        source: the counts and paths from which `stored` was made.
     """
 
     lake: Lake
     stored: DataFrame | None
-    detail: TimeRanges
     condition: Column | None = None
     looks_up_plans: bool = False
     grain: int | None = None
+    source: CurrentCounts | None = None
 
     @classmethod
     def of_detail(cls, lake: Lake, condition: Column | None = None) -> "Counts":
@@ -145,7 +166,7 @@ class Counts:
 
         `condition` can use `first_plan_id`, and the columns that both tables have.
         """
-        return cls(lake, None, TimeRanges.during(lake.span), condition)
+        return cls(lake, None, condition)
 
     def under(self, *snapshot_ids: str) -> "Counts":
         """Select the messages that were routed under some snapshots."""
@@ -156,7 +177,7 @@ class Counts:
 
     @cached_property
     def outcomes(self) -> DataFrame:
-        return self._rows(FIRST_HOPS, F.col(HOP) == OUTCOME_HOP)
+        return self._rows(FIRST_HOPS, F.col(HOP) <= 1)
 
     @cached_property
     def hops(self) -> DataFrame:
@@ -189,50 +210,16 @@ class Counts:
         """The weighted hops after waits have ended, with the columns of `held.CURRENT`."""
         if not self.has_held:
             return without_delay(self.hops)
-        if self.stored is None:
-            parts = [with_unit_weight(current_hops(self.lake))]
+        if self.source is None:
+            rows = with_unit_weight(current_hops(self.lake))
         else:
-            is_hop = F.col(HOP) != OUTCOME_HOP
-            parts = [part.where(is_hop) for part in self._after_waits(self.stored)]
+            counts, paths = self.source
+            paths = with_held_paths(self.lake, paths.where(F.col(HOP) != OUTCOME_HOP), counts)
+            zone = lake_zone(self.lake)
+            rows = weighted_paths(paths, counts, [PATH_ID, c.RUN_ID], self.grain, zone)
         # These are the columns that describe a hop's delay, and which part of a held path it is.
-        added = CURRENT[len(HOPS.names) :]
-        rows = reduce(DataFrame.union, (weighted_columns(part, HOPS, *added) for part in parts))
+        rows = weighted_columns(rows, HOPS, *CURRENT[len(HOPS.names) :])
         return rows if self.condition is None else rows.where(self.condition)
-
-    def _after_waits(self, stored: DataFrame) -> list[DataFrame]:
-        """Return weighted rows with each held message on the path that it really takes.
-
-        The caller combines the frames. `stored` has the weighted rows as of the put. If only a few
-        paths have held messages, the rows of the other paths are reused from it.
-        """
-        paths, counts = current_tables(self.lake)
-        # An empty list means that all paths are weighted again. That is necessary if some times
-        # come from the detail, because `stored` lacks them.
-        held_ids = [] if self.detail else _held_path_ids(self.lake)
-        unaffected = []
-        if held_ids:  # The other paths are weighted already.
-            is_held = F.col(PATH_ID).isin(held_ids)
-            paths = paths.where(is_held)
-            counts = counts.where(is_held)
-            unaffected.append(without_delay(stored.where(~is_held)))
-        paths, counts = current_counts(self.lake, paths.distinct(), counts)
-        keys = [PATH_ID, c.RUN_ID]
-        return [weighted_paths(paths, counts, keys, self.grain, lake_zone(self.lake)), *unaffected]
-
-    @property
-    def lengths(self) -> DataFrame:
-        """The rows of the view `counted_lengths`.
-
-        Each has the number of messages whose length is known (SIZED), and the sum of those lengths.
-        """
-        messages = self.lake.read_times(MESSAGES.name, self.detail)
-        sizes = {SIZED: F.lit(1).cast("bigint"), BYTES: F.col(c.MSG_LENGTH).cast("bigint")}
-        rows = messages.dropna(subset=[c.MSG_LENGTH]).withColumns(sizes).select(*_LENGTHS)
-        if self.stored is None:
-            return rows
-        # Every row of a path repeats these sums, so only the first is used.
-        stored = self.stored.where(F.col(STEP) == 1).select(*_LENGTHS)
-        return stored if is_known_empty(messages) else stored.union(rows)
 
     @cached_property
     def plans(self) -> DataFrame:
@@ -268,15 +255,12 @@ class Counts:
         return ids.drop_null().to_pylist() if len(ids) < _MAX_PLANS else []
 
     def _rows(self, table: Table, is_of_table: Column) -> DataFrame:
-        """Return the weighted rows of `outcomes` or `hops`, from the counts and the detail.
-
-        `stored` has the rows of both tables, and `is_of_table` selects those of this one.
-        """
-        parts = [] if self.stored is None else [self.stored.where(is_of_table)]
-        detail = read_results(self.lake, table, self.detail)
-        if not (parts and is_known_empty(detail)):  # Sail fails on some unions with no rows.
-            parts.append(with_unit_weight(detail))
-        rows = reduce(DataFrame.union, (weighted_columns(part, table) for part in parts))
+        """Return the weighted rows of `outcomes` or `hops`. `is_of_table` selects stored ones."""
+        if self.stored is None:
+            detail = self.lake.read_times(table.name, TimeRanges.during(self.lake.span))
+            rows = weighted_columns(with_unit_weight(detail), table)
+        else:
+            rows = weighted_columns(self.stored.where(is_of_table), table)
         if self.condition is None:
             return rows
         if table is HOPS:
@@ -284,32 +268,6 @@ class Counts:
         # The condition may use `first_plan_id`, which for an outcome is its own plan.
         rows = rows.withColumn(FIRST_PLAN_ID, F.col(c.PLAN_ID))
         return rows.where(self.condition).drop(FIRST_PLAN_ID)
-
-
-def _held_path_ids(lake: Lake) -> list[int]:
-    """Return the IDs of the paths that held messages had at their put.
-
-    They let the caller limit its work to those paths. If there are too many for that, the list is
-    empty, and the caller treats every path as affected.
-    """
-    rows = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-    ids: list[int] = distinct_values(rows, PATH_ID, _MAX_LISTED_PATHS).to_pylist()
-    return ids if len(ids) < _MAX_LISTED_PATHS else []
-
-
-def _distinct_paths(lake: Lake, paths: DataFrame) -> DataFrame:
-    """Remove repeated rows of `paths`.
-
-    For a large table, it is faster to check first whether any path is repeated at all.
-    """
-    # The check is one more query, which does not pay for rows in memory or if it takes a Spark job.
-    may_be_many = rows_at_hand(paths) is None and not lake.backend.needs_jobs
-    if may_be_many and lake.count(PATHS.name) > _MANY_PATH_ROWS:
-        first_steps = paths.where(F.col(STEP) == 1)
-        ((rows, ids),) = first_steps.agg(F.count(PATH_ID), F.countDistinct(PATH_ID)).collect()
-        if rows == ids:
-            return paths
-    return paths.distinct()
 
 
 def with_unit_weight(rows: DataFrame) -> DataFrame:
@@ -338,37 +296,27 @@ def read_counts(lake: Lake, grain: int | None = None, run_ids: Sequence[str] = (
         run_ids: selects the messages of these runs.
     """
     condition = F.col(c.RUN_ID).isin(*run_ids) if run_ids else None
-    # The stored counts cannot give sums for periods that are not whole buckets.
-    splits_buckets = grain and grain % BUCKET != 0
-    stored = None if splits_buckets else stored_counts(lake)
-    if stored is None:
+    # The counts cannot give sums for periods that are not whole buckets. Tables in memory can have
+    # hops without paths.
+    if (grain and grain % BUCKET) or not lake.is_stored:
         return replace(Counts.of_detail(lake, condition), looks_up_plans=bool(lake.span))
 
     # A job's summary and its gates ask for the same counts, and share all that either has read.
     versions = current_versions(lake, _SOURCES).values()
-    key = (Counts, lake, grain, *run_ids, *versions)
-    return once_per_block(key, partial(_weighted_counts, lake, stored, condition, grain))
+    key = (Counts, lake, id(lake.left_out), grain, *run_ids, *versions)
+    return once_per_block(key, partial(_weighted_counts, lake, condition, grain))
 
 
-def _weighted_counts(
-    lake: Lake, stored: StoredCounts, condition: Column | None, grain: int | None
-) -> Counts:
-    # The edges are the buckets that the period cuts, and normally come from the detail. That has
-    # literal names, so a class such as AMQ.* would be listed next to its members. If the edges have
-    # classes, they are counted again instead.
-    edges = stored.edges
-    has_classes = edges and lake.read_times(HOPS.name, edges).select(CLASS_ID).dropna().take(1)
-    recounted = edges if has_classes else NEVER
-    stored_paths = paths_of(lake, stored.counts)
-    paths, counts = _with_recounted(lake, stored_paths, stored.counts, recounted)
-    detail = stored.outdated | (stored.edges & ~recounted)
+def _weighted_counts(lake: Lake, condition: Column | None, grain: int | None) -> Counts:
+    counts, paths = current_counts(lake)
     # Sum the counts by path. Readers also need `out_of_order`, and the run if they select by it.
     keys = [PATH_ID, c.OUT_OF_ORDER]
     if condition is not None:
         counts = counts.where(condition)
         keys.append(c.RUN_ID)
-    rows = weighted_paths(_distinct_paths(lake, paths), counts, keys, grain, lake_zone(lake))
-    return Counts(lake, rows, detail, condition, looks_up_plans=True, grain=grain)
+    rows = weighted_paths(_steps(paths), as_routed(counts), keys, grain, lake_zone(lake))
+    source = CurrentCounts(counts, paths)
+    return Counts(lake, rows, condition, looks_up_plans=True, grain=grain, source=source)
 
 
 def weighted_paths(
@@ -414,7 +362,7 @@ def counted_puts(lake: Lake, *, by_hour: bool = False) -> CountedPuts | None:
     period = TimeRanges.during(lake.span)
     # Rounding widens a range, so rounding the outside leaves the buckets that are wholly inside.
     inner_buckets = ~(~period).rounded(BUCKET)
-    counts = lake.read_times(PATH_COUNTS.name, inner_buckets)
+    counts = as_routed(lake.read_times(FINAL_COUNTS.name, inner_buckets))
     requests = _requests_by_path(lake, counts)
     if requests is None:
         return None
@@ -447,10 +395,8 @@ def _rejected_if_rest_is_counted(lake: Lake) -> int | None:
     if lake.leaves_out_puts:
         return None
     all_time = replace(lake, span=ALL_TIME)
-    mark = read_mark(lake, COUNT_MARKS)
-    are_counts_current = mark.versions and not mark.outdated(lake)
     # The backlog is the messages that wait to be routed.
-    if not are_counts_current or count_backlog(all_time) != 0:
+    if uncounted_times(lake) or count_backlog(all_time) != 0:
         return None
     routed = _counted_messages(all_time)
     rejected = all_time.count(REJECTED_MESSAGES.name)
@@ -458,10 +404,10 @@ def _rejected_if_rest_is_counted(lake: Lake) -> int | None:
 
 
 def _counted_messages(lake: Lake) -> int:
-    """Return the total number of messages in `path_counts`."""
-    files = lake.dataset(PATH_COUNTS.name)
+    """Return the total number of messages in `final_counts`."""
+    files = lake.dataset(FINAL_COUNTS.name)
     if files is None:  # Arrow cannot read the table's files, so it takes a query.
-        ((messages,),) = lake.read(PATH_COUNTS.name).agg(F.sum(WEIGHT)).collect()
+        ((messages,),) = lake.read(FINAL_COUNTS.name).agg(F.sum(WEIGHT)).collect()
         return int(messages or 0)
     return sum(batch[WEIGHT].sum().as_py() or 0 for batch in files.to_batches(columns=[WEIGHT]))
 

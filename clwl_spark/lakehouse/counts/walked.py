@@ -17,12 +17,12 @@ from clwl_spark.routing.results.paths import WalkPaths
 from clwl_spark.routing.transport.blocks import PAYLOAD
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import PATH_COUNTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import (
     BUCKET,
     BYTES,
     COUNT_KEY,
+    COUNTS,
     FIRST_PUT,
     LAST_PUT,
     LENGTH_BOUNDS,
@@ -38,7 +38,7 @@ from clwl_spark.tables.days import to_local
 from clwl_spark.tables.timestamps import DAY
 
 _CODES: Final = "codes"
-COUNTED_SCHEMA: Final = PATH_COUNTS.arrow(PATH_COUNTS.names).append(pa.field(_CODES, pa.binary()))
+COUNTED_SCHEMA: Final = COUNTS.arrow(COUNTS.names).append(pa.field(_CODES, pa.binary()))
 
 
 @dataclass(frozen=True)
@@ -81,7 +81,7 @@ class PathCounter:
         return pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA)
 
     def combine(self, counted: DataFrame | pa.Table) -> tuple[pa.Table, DataFrame | pa.Table]:
-        """Turn the results of `count` into rows for `paths` and `path_counts`.
+        """Turn the results of `count` into rows of `paths`, and their counts.
 
         Several blocks can have counts for the same path and time, and these are added up.
         """
@@ -99,11 +99,11 @@ class PathCounter:
         # Any one sequence of a path gives its rows.
         _path_ids, sequences = examples.columns
         paths = WalkPaths(self.legs).rows(sequences.to_pylist())
-        return paths, counted.select(PATH_COUNTS.names)
+        return paths, counted.select(COUNTS.names)
 
 
 def _sum_by_path(messages: pa.Table) -> pa.Table:
-    """Sum a block's messages by their sequence and by the other keys of `path_counts`."""
+    """Sum a block's messages by their sequence and by the other keys of the counts."""
     time = messages[c.PUT_TIME].to_numpy()
     length = messages[c.MSG_LENGTH]
     # The bind option and persistence follow from the sequence. put_time becomes the start of its

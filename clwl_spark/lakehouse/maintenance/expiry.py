@@ -9,7 +9,6 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, UsageError
 from clwl_spark.lakehouse.backlogs.release import replacing_hops
-from clwl_spark.lakehouse.counts.writing import CountUpdate
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.intake.stream import with_new_keys
@@ -25,7 +24,7 @@ from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.store.unpublished import hide_period
 from clwl_spark.rows import without_empty
 from clwl_spark.settings import parse_duration, parse_timestamp
-from clwl_spark.tables import DATA_CHANGES, MESSAGES, OUTCOMES, PATH_COUNTS, REJECTED_MESSAGES
+from clwl_spark.tables import DATA_CHANGES, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.changes import WRITER_COLUMNS
 from clwl_spark.tables.days import from_local, round_down
@@ -88,13 +87,11 @@ def expire(lake: Lake, before: datetime, *, dry_run: bool = False) -> dict[str, 
 
 
 def _delete_before(lake: Lake, tables: Sequence[str], before: datetime) -> None:
-    """Record an expiry, delete the rows before it from some tables, and update the counts."""
+    """Record an expiry, and delete the rows before it from some tables."""
     lake.check_deletable(tables)
     lake.check_writable([DATA_CHANGES.name], deletes=True)
     _record_expiry(lake, before)
 
-    # Note the tables' versions first, so that the stored counts can follow this deletion.
-    update = CountUpdate.begin(lake)
     end = to_epoch_micros(before)
     expired = TimeRanges.of([(FIRST + 1, end)])
     hide_period(lake, WRITER_COLUMNS, expired)
@@ -102,10 +99,6 @@ def _delete_before(lake: Lake, tables: Sequence[str], before: datetime) -> None:
     with replacing_hops(lake, expired, expires=True):
         for table in tables:
             lake.delete_before(table, _EXPIRED_BY[table], end)
-    # Remove the expired times from the stored counts. There are no `versions` if the lake's
-    # messages were never counted.
-    if update.last.versions and lake.exists(PATH_COUNTS.name):
-        update.store(tables, replaces=expired)
 
 
 def _record_expiry(lake: Lake, before: datetime) -> None:

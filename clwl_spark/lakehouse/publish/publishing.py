@@ -5,6 +5,7 @@ The days stay out of date in the record until the last table is written, so the 
 what a killed one has begun. Only the many days of a migration take several commits.
 """
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -14,34 +15,44 @@ from typing import Final
 import pyarrow as pa
 import pyarrow.csv
 import xxhash
+from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.answers.days import day_of, days_within, times_of_days, whole_days
-from clwl_spark.lakehouse.answers.final_counts import derive_final_counts
+from clwl_spark.lakehouse.answers.final_counts import read_final_counts
 from clwl_spark.lakehouse.answers.host_shares import DayShares
-from clwl_spark.lakehouse.answers.record import BEING_WRITTEN, PublishedDays, input_digests
+from clwl_spark.lakehouse.answers.record import (
+    BEING_WRITTEN,
+    LOOKED_UP,
+    PublishedDays,
+    input_digests,
+)
 from clwl_spark.lakehouse.answers.stretches import Stretches, stretch_rows, stretches_before
 from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
 from clwl_spark.lakehouse.backlogs.progress import outdated_waits
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.counts.writing import refresh_counts
+from clwl_spark.lakehouse.counts.recount import bucket_start
 from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.findings.marks import mark_days_due
 from clwl_spark.lakehouse.publish.single_messages import publish_single_messages
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import expired_before
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import current_versions, read_mark
-from clwl_spark.lakehouse.store.sizing import sized_for_counts
+from clwl_spark.lakehouse.store.marks import current_versions
+from clwl_spark.lakehouse.store.sizing import sized_for, sized_for_counts
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges, micros_or
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.verdicts.publishing import publish_verdicts
 from clwl_spark.spark.embedded import queries_released
-from clwl_spark.spark.frames import MAX_LIMIT, distinct_values, rows_at_hand, to_arrow
+from clwl_spark.spark.frames import (
+    MAX_LIMIT,
+    distinct_values,
+    is_known_empty,
+)
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import COUNT_MARKS, HOPS, MESSAGES, OUTCOMES, PATH_COUNTS, Table
+from clwl_spark.tables import MESSAGES, OUTCOMES, PATHS, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS
-from clwl_spark.tables.counts import PUT_DATE
+from clwl_spark.tables.counts import BUCKET, PUT_DATE
 from clwl_spark.tables.published import (
     DAY_TABLES,
     FINAL_COUNTS,
@@ -56,6 +67,8 @@ from clwl_spark.time_options import ALL_TIME
 _MAX_COUNT_ROWS: Final = 300_000
 """Days are derived and committed together until they have this many rows of counts."""
 _MAX_DAYS: Final = 62
+_MESSAGES_PER_ROW: Final = 10
+"""A low estimate, for the messages that are not counted yet."""
 
 DayRows = Mapping[Table, pa.Table]
 
@@ -101,22 +114,18 @@ def _has_had_puts(lake: Lake) -> bool:
 
 
 def _complete_results(lake: Lake, exit_function: str) -> TimeRanges:
-    """Count what is not counted, and follow its waits. Return the put times where that fails.
+    """Follow the waits of the outcomes that have changed. Return the put times where that fails.
 
     That is work after --hops 0, a kill, or another program's commit. New snapshots and events
     are left to the next run, and raise a doubt until then.
     """
     if is_running(lake):
         return ALWAYS
-    is_recounted = refresh_counts(lake)
-    incomplete = NEVER
-    if lake.count(HOPS.name) or lake.count(HELD_COUNTS.name):
-        incomplete = outdated_waits(lake).new_hops
-        if incomplete or is_recounted:
-            refresh_endings(lake, exit_function)
-            incomplete = outdated_waits(lake).new_hops
-    counts = read_mark(lake, COUNT_MARKS)
-    return incomplete | (counts.pending if counts.versions else NEVER)
+    if not lake.exists(OUTCOMES.name):
+        return NEVER
+    if outdated_waits(lake).new_hops:
+        refresh_endings(lake, exit_function)
+    return outdated_waits(lake).new_hops
 
 
 def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, list[date]]:
@@ -128,6 +137,7 @@ def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, li
     zone = lake_zone(lake)
     record = PublishedDays.read(lake)
     inputs = input_digests(lake)
+    uncounted = uncounted_times(lake)
     outdated = record.outdated(lake, inputs)
     if record.changed_by_others(lake):
         outdated = ALWAYS
@@ -148,36 +158,40 @@ def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, li
     # For the same reason, the days after an outdated one are derived too, and may be the same.
     later = TimeRanges.of([((outdated & ~expired).start, END)])
     sizes = Counter(dict.fromkeys(days_within(record.days, later, zone), 0))
-    sizes.update(_count_rows_by_day(lake, later & ~held_up))
+    sizes.update(_count_rows_by_day(lake, later & ~held_up, uncounted))
     days = days_within(sizes, later & ~held_up, zone)
     stretches = stretches_before(lake, days[0], record.days) if days else {}
     for batch in _batches(days, sizes):
         with queries_released(lake.spark), releasing():
-            record = _replace_days(lake, record, batch, _derive_days(lake, batch, stretches))
+            rows = _derive_days(lake, batch, stretches, uncounted)
+            record = _replace_days(lake, record, batch, rows)
 
     all_days = {*old_days, *record.days}
     changed = {day for day in all_days if old_days.get(day) != record.days.get(day)}
     needs_verdict = changed.union(days_within(all_days, outdated & ~held_up, zone))
     # The days that were held up have to continue the stretches of those that have changed.
     pending = held_up if changed else outdated & held_up
-    versions = current_versions(lake, DAY_TABLES)
+    versions = current_versions(lake, (*DAY_TABLES, *LOOKED_UP))
     return replace(record, pending=pending, versions=versions), sorted(needs_verdict)
 
 
-def _count_rows_by_day(lake: Lake, times: TimeRanges) -> Counter[date]:
-    """Return the days that have counts at some put times, each with its number of rows."""
-    counts = lake.read_times(PATH_COUNTS.name, times)
-    rows = rows_at_hand(counts)
-    if rows is None:
-        with sized_for_counts(lake.during(times.hull)):
-            buckets = to_arrow(counts.groupBy(c.PUT_TIME).count())
-    else:
-        buckets = rows.group_by(c.PUT_TIME).aggregate([([], "count_all")])
+def _count_rows_by_day(lake: Lake, times: TimeRanges, uncounted: TimeRanges) -> Counter[date]:
+    """Return the days that have messages at some put times, with about their rows of counts."""
     zone = lake_zone(lake)
     sizes: Counter[date] = Counter()
-    for start, size in zip(buckets[0].cast(pa.int64()).to_pylist(), buckets[1], strict=True):
-        if start is not None:
-            sizes[day_of(start, zone)] += size.as_py()
+    sources = (
+        (FINAL_COUNTS, times & ~uncounted, 1),
+        (OUTCOMES, times & uncounted, _MESSAGES_PER_ROW),
+    )
+    for table, of_table, rows_per_count in sources:
+        rows = lake.read_times(table.name, of_table)
+        if is_known_empty(rows):
+            continue
+        with sized_for(lake, [table], of_table):
+            buckets = rows.groupBy(bucket_start(F.col(c.PUT_TIME), BUCKET)).count().collect()
+        for start, size in buckets:
+            if start is not None:
+                sizes[day_of(start, zone)] += math.ceil(size / rows_per_count)
     return sizes
 
 
@@ -200,11 +214,14 @@ def _batches(days: Iterable[date], sizes: Mapping[date, int]) -> Iterator[list[d
         yield batch
 
 
-def _derive_days(lake: Lake, days: Sequence[date], stretches: Stretches) -> dict[date, DayRows]:
+def _derive_days(
+    lake: Lake, days: Sequence[date], stretches: Stretches, uncounted: TimeRanges
+) -> dict[date, DayRows]:
     """Derive the rows of those among some days that have messages, and advance the `stretches`."""
     period = lake.during(times_of_days(days, lake_zone(lake)).hull)
     with sized_for_counts(period):
-        counts = derive_final_counts(period)
+        counts = read_final_counts(period, uncounted)
+    lake.append(PATHS.name, counts.new_paths)
     rows: dict[date, DayRows] = {}
     for day, final in counts.by_day():
         traffic = traffic_rows(final)

@@ -10,11 +10,15 @@ from pyspark.sql import DataFrame
 from clwl_spark.errors import UsageError
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.covered_period import covered_period
-from clwl_spark.lakehouse.counts.reading import Counts, read_counts
 from clwl_spark.lakehouse.questions import running
 from clwl_spark.lakehouse.questions.documents import answer_document, question_json, view_json
 from clwl_spark.lakehouse.questions.running import QueryResult
-from clwl_spark.lakehouse.questions.sql import Question, find_question, with_kept_columns
+from clwl_spark.lakehouse.questions.sql import (
+    Question,
+    find_question,
+    reads_hops,
+    with_kept_columns,
+)
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import TIMED_TABLES
 from clwl_spark.lakehouse.summary.doubt import Doubt
@@ -28,7 +32,6 @@ from clwl_spark.lakehouse.views.frames import view_frame
 from clwl_spark.lakehouse.views.kept_columns import read_kept_types
 from clwl_spark.spark.frames import NamedFrames
 from clwl_spark.tables import MESSAGES, OUTCOMES, SNAPSHOTS
-from clwl_spark.tables.timestamps import HOUR
 
 _NOTED_DOUBTS: Final = 5
 
@@ -88,34 +91,22 @@ def run_questions(context: Context, questions: Sequence[Question], limit: int) -
         raise UsageError(f"the row limit must be at least 1, got {limit}")
     context.lake.expect(OUTCOMES.name)  # A missing table is an error, not an empty result.
     period = covered_period(context.lake)
-    # The key True has the stored counts, summed by hour, and False the single messages.
-    lake = context.lake
-    sources = {
-        uses_counts: read_counts(lake, HOUR) if uses_counts else Counts.of_detail(lake)
-        for uses_counts in {question.uses_counts for question in questions}
-    }
     doubts = read_doubts(context)
-    results = {}
+    results: list[QueryResult] = []
     context.progress("questions", 0, len(questions))
-    for uses_counts, source in sources.items():
-        of_source = [question for question in questions if question.uses_counts == uses_counts]
-        for result in _answers(context, source, of_source, limit):
-            results[result.question] = _with_doubts(replace(result, period=period), doubts)
-            context.progress("questions", len(results), len(questions))
-    return [results[question] for question in questions]
+    for result in _answers(context, questions, limit):
+        results.append(_with_doubts(replace(result, period=period), doubts))
+        context.progress("questions", len(results), len(questions))
+    return results
 
 
 def answer_from_account(
     inquiry: Inquiry, account: Account, names: Sequence[str], limit: int
 ) -> dict[str, QueryAnswer]:
-    """Run some built-in queries on the counts that were already read for a period's account.
-
-    Only queries that sum the whole period can be run in this way. The results are keyed by name.
-    """
+    """Run some built-in queries on the puts of a period's account. Return the results by name."""
     questions = [find_question(name) for name in names]
-    get_rule_set = inquiry.context.routed_rule_set
     answers = {}
-    with running.question_sources(inquiry.lake, questions, get_rule_set, inquiry.counts) as frames:
+    with running.question_sources(inquiry.lake, questions, is_current=True) as frames:
         for question in questions:
             result = running.run_question(frames, question, limit, inquiry.context.zone)
             result = replace(result, period=account.period)
@@ -123,13 +114,10 @@ def answer_from_account(
     return answers
 
 
-def _answers(
-    context: Context, counts: Counts, questions: Sequence[Question], limit: int
-) -> Iterator[QueryResult]:
-    """Yield the result of each query on `counts`, with notes on the messages that it may miss."""
-    reading_hops = [question for question in questions if running.reads_hops(question.sql)]
-    get_rule_set = context.routed_rule_set
-    with running.question_sources(context.lake, questions, get_rule_set, counts) as frames:
+def _answers(context: Context, questions: Sequence[Question], limit: int) -> Iterator[QueryResult]:
+    """Yield the result of each query, with notes on the messages that it may miss."""
+    reading_hops = [question for question in questions if reads_hops(question.sql)]
+    with running.question_sources(context.lake, questions) as frames:
         hops_note = running.hops_note(frames) if reading_hops else ""
         for question in questions:
             notes = [hops_note] if question in reading_hops else []
@@ -148,7 +136,8 @@ def _answers(
 def _with_doubts(result: QueryResult, doubts: Sequence[Doubt]) -> QueryResult:
     """Add a period's doubts to a result, unless its query reads no messages."""
     # TIMED_TABLES are the tables of traffic.
-    if TIMED_TABLES.isdisjoint(required_tables(result.question.sql)):
+    sql = result.question.sql
+    if TIMED_TABLES.isdisjoint(required_tables(sql)) and not reads_hops(sql):
         return result
     notes = [result.note]
     notes += [doubt.text[0].upper() + doubt.text[1:] for doubt in doubts[:_NOTED_DOUBTS]]
@@ -161,7 +150,7 @@ def open_view(context: Context, name: str) -> DataFrame:
     """Return a built-in SQL view as a DataFrame, which is valid for as long as its session."""
     # With `is_lasting`, the DataFrame carries its inputs in its own plan, so it stays valid.
     frames = NamedFrames(context.lake.spark, is_lasting=True)
-    view = view_frame(context.lake, frames, name, context.routed_rule_set)
+    view = view_frame(context.lake, frames, name)
     if name != "doubts":
         return view
     # Find the doubts now, because the stored ones are only as of the last daily job.

@@ -1,6 +1,6 @@
 """Run one built-in query on a lake."""
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, timedelta, tzinfo
@@ -11,19 +11,16 @@ import pyarrow as pa
 
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod
 from clwl_spark.lakehouse.counts.dispositions import format_amount
-from clwl_spark.lakehouse.counts.reading import Counts, read_counts
-from clwl_spark.lakehouse.questions.sql import Question
+from clwl_spark.lakehouse.questions.class_members import tables_of_member
+from clwl_spark.lakehouse.questions.sql import Question, reads_hops
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.summary.doubt import Doubt
-from clwl_spark.lakehouse.views.definitions import portable_spark_sql, required_tables
+from clwl_spark.lakehouse.views.definitions import portable_spark_sql
 from clwl_spark.lakehouse.views.frames import open_views
 from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.spark.conf import with_settings
 from clwl_spark.spark.frames import MAX_LIMIT, NamedFrames, to_arrow
-from clwl_spark.tables import HOPS
-from clwl_spark.tables.published import DAY_TABLES
-from clwl_spark.tables.timestamps import HOUR, format_timestamp
+from clwl_spark.tables.timestamps import format_timestamp
 
 UNREAD_QUEUES: Final = "unread-queues"
 
@@ -85,15 +82,11 @@ class QueryResult:
 
 @contextmanager
 def question_sources(
-    lake: Lake,
-    questions: Collection[Question],
-    get_rule_set: Callable[[], RuleSet] | None = None,
-    counts: Counts | None = None,
+    lake: Lake, questions: Collection[Question], *, is_current: bool = False
 ) -> Iterator[NamedFrames]:
     """Register the tables and views that built-in SQL queries read, within a `with` block.
 
-    `counts` are the routed messages, if the caller already has them. With `get_rule_set`, the plans
-    of later hops are added.
+    `is_current` is as for `period_frame`.
 
     Raises:
         MissingColumnsError: a table lacks columns, or has them with other types.
@@ -103,14 +96,12 @@ def question_sources(
     if any(map(reads_hops, queries)):
         queries.append(_NOT_FOLLOWED)
     queries += [_WITHOUT_STATUS for question in questions if question.name == UNREAD_QUEUES]
-    # The stored counts are used only if they can answer every question. Otherwise the single
-    # messages are read.
-    if counts is None:
-        is_counted = all(question.uses_counts for question in questions)
-        counts = read_counts(lake, HOUR) if is_counted else Counts.of_detail(lake)
+    names = {question.object_name for question in questions}
+    name = names.pop() if len(names) == 1 else None
+    frames = tables_of_member(lake, name) if name else {}
     with (
         with_settings(lake.spark, _IN_UTC),
-        open_views(counts, queries, get_rule_set, is_current=False) as sources,
+        open_views(lake, queries, frames, is_current=is_current) as sources,
     ):
         yield sources
 
@@ -131,11 +122,6 @@ def run_question(
     numbers = frozenset(name for name, kind in types if kind.startswith(("int", "double")))
     columns = tuple(table.column_names)
     return QueryResult(question, columns, numbers, tuple(rows[:limit]), len(rows) > limit)
-
-
-def reads_hops(sql: str) -> bool:
-    """Return whether a SQL query reads `hops` or their counts, directly or through views."""
-    return not {table.name for table in (HOPS, *DAY_TABLES)}.isdisjoint(required_tables(sql))
 
 
 def hops_note(sources: NamedFrames) -> str:

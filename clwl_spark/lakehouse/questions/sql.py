@@ -26,11 +26,11 @@ from clwl_spark.lakehouse.store.ledger_rows import texts_sql
 from clwl_spark.lakehouse.store.periods import TIMED_TABLES
 from clwl_spark.lakehouse.views.definitions import (
     View,
-    can_use_counts,
     duckdb_sql,
     header_values,
     parse_sql_file,
     read_sql_files,
+    reads_single_messages,
     required_tables,
     required_views,
     sources_of,
@@ -48,10 +48,16 @@ from clwl_spark.tables import (
     TABLES,
     Table,
 )
-from clwl_spark.tables.backlogs import HELD_COUNTS
 from clwl_spark.tables.findings import FINDINGS, VERDICTS
 from clwl_spark.tables.ledger import CELLS
-from clwl_spark.tables.published import ANSWERS, FINAL_COUNTS, HOST_LOAD, HOST_SHARES, TRAFFIC
+from clwl_spark.tables.published import (
+    ANSWERS,
+    DAY_TABLES,
+    FINAL_COUNTS,
+    HOST_LOAD,
+    HOST_SHARES,
+    TRAFFIC,
+)
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 _FOLDER: Final = Path(__file__).parent
@@ -74,15 +80,13 @@ class Question:
     question: str
     answers: str
     sql: str
-    has_literal_name: bool = False
+    object_name: str | None = None
+    """The value of --object, if the query has to count exactly that name."""
 
-    @property
-    def uses_counts(self) -> bool:
-        """Whether the query can be answered from the stored counts, instead of single messages.
 
-        The counts merge some names into classes such as AMQ.*, so a query for one name cannot.
-        """
-        return not self.has_literal_name and can_use_counts(self.sql)
+def reads_hops(sql: str) -> bool:
+    """Return whether a SQL query reads `hops` or their counts, directly or through views."""
+    return not {table.name for table in (HOPS, *DAY_TABLES)}.isdisjoint(required_tables(sql))
 
 
 def parse_question(name: str, content: str) -> Question:
@@ -135,11 +139,10 @@ def with_parameters(question: Question, object_name: str | None, span: TimeSpan)
             f"the query {question.name} does not accept --object. Remove the option, or use a "
             f"query that does: {others}"
         )
-    # A query for one name must read the single messages, because the stored counts merge names such
-    # as AMQ.*. The exception is host_shares, which has only those merged names.
-    is_literal = "host_shares" not in sources_of(sql)
+    # The rows of host_shares describe a whole class of names, such as AMQ.*.
+    counts_name = "host_shares" not in sources_of(sql) and not reads_single_messages(sql)
     sql = _OBJECT.sub(_name_condition(object_name), sql)
-    return replace(question, sql=sql, has_literal_name=is_literal)
+    return replace(question, sql=sql, object_name=object_name if counts_name else None)
 
 
 def with_kept_columns(question: Question, get_kept: Callable[[], KeptTypes]) -> Question:
@@ -189,7 +192,7 @@ def _timestamp_literal(at: datetime) -> str:
 _COMMENT_WIDTH: Final = 97
 _TIME_COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     **dict.fromkeys(TIMED_TABLES, ("put_time",)),
-    **{table.name: ("put_time",) for table in (HELD_COUNTS, FINAL_COUNTS, TRAFFIC)},
+    **{table.name: ("put_time",) for table in (FINAL_COUNTS, TRAFFIC)},
     HOST_LOAD.name: ("hour",),
     HOST_SHARES.name: ("starts_at", "ends_at"),
 }
@@ -204,6 +207,7 @@ _TYPES: Final[Mapping[str, str]] = {
     "timestamp": "TIMESTAMPTZ",
     "date": "DATE",
     "array<string>": "VARCHAR[]",
+    "array<bigint>": "BIGINT[]",
     "map<string,string>": "MAP(VARCHAR, VARCHAR)",
     "map<string,bigint>": "MAP(VARCHAR, BIGINT)",
 }
@@ -222,10 +226,14 @@ def question_script(
     `ledger` is None if the lake cannot be read from here.
     """
     head = _comment_lines(f"{question.question} {question.answers}")
-    if HOPS.name in required_tables(question.sql):
+    if reads_hops(question.sql):
         head += _comment_lines(
             "Later hops are counted only where `clwl route --hops` has routed them: see the view "
             "hop_coverage."
+        )
+    if question.object_name:
+        head += _comment_lines(
+            "A name in a class, such as a dynamic queue, is counted only under that of its class."
         )
     body = [*map(_create_view_sql, required_views(question.sql)), f"{question.sql};\n"]
     return "\n".join([*head, _script(body, lake, ledger, span, zone)])

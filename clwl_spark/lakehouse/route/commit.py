@@ -1,6 +1,6 @@
 """The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
 
-The order is plans, endings, paths, outcomes, rejected messages, hops, counts, saved states,
+The order is plans, endings, paths, outcomes, rejected messages, hops, saved states,
 balancing history, routing state, and last the run's row. Every write is idempotent, so a batch that
 is killed anywhere is routed and committed again.
 
@@ -11,9 +11,8 @@ is the transaction of its write to a table. A *block* is a part of a batch's rou
 """
 
 from collections import Counter
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final, Protocol, TypeAlias
 
 import pyarrow as pa
@@ -22,8 +21,6 @@ from pyarrow.dataset import Dataset
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.walked import PathCounter
-from clwl_spark.lakehouse.counts.writing import COUNT_TABLES, CountUpdate
 from clwl_spark.lakehouse.route.output import PARQUET_SETTINGS
 from clwl_spark.lakehouse.route.stored_plans import store_batch_plans
 from clwl_spark.lakehouse.runs.horizon import first_put_time
@@ -35,11 +32,11 @@ from clwl_spark.lakehouse.runs.state import history_rows, starting_states, state
 from clwl_spark.lakehouse.store.commits import DataFile
 from clwl_spark.lakehouse.store.delta_log import repeat_application
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import Version, current_versions, note_append
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.lakehouse.store.protocol import Transaction
-from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
-from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.routing.links.transitions import WalkPlan
 from clwl_spark.routing.results.hop_rows import CUT_OFF, ENDINGS, SEQUENCES
 from clwl_spark.routing.results.output import TIMES, parse_statistics
@@ -85,9 +82,6 @@ class RoutedBatch(Protocol):
     @property
     def walk(self) -> WalkPlan | None:
         """The plan of the batch's later hops; None if only first hops were routed."""
-
-    def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
-        """Count the batch's messages by the path that they took, with `counter.count`."""
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the rows for `outcomes` or `hops`; with `missing_only`, those not yet stored."""
@@ -136,18 +130,14 @@ def write_batch(
     # Fail before the first write if any of the batch's tables cannot be written.
     rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
     lake.check_writable([*_STATE, *rejected_tables])
-    walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if run.hop_limit else ()
+    walk_tables = (HOPS, HOP_ENDINGS, PATHS) if run.hop_limit else ()
     lake.check_writable([table.name for table in walk_tables])
 
     if batch.summary.rejected:  # These rows do not name their run, so they are hidden by time.
         keep_previous_rows(lake, [REJECTED_MESSAGES], ALWAYS)
 
     _write_references(lake, batch)
-    counted = None
-    if batch.walk is not None and batch.summary.outcomes:
-        counter = PathCounter(batch.walk.legs, run.run_id, lake_zone(lake))
-        counted = counter.combine(batch.counted(counter))
-    store_counts = _prepare_counts(lake, run, counted)
+    before = current_versions(lake, [OUTCOMES])[OUTCOMES.name]
 
     tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
     for table in tables:
@@ -155,7 +145,8 @@ def write_batch(
         # An expired transaction no longer stops a repeated write, so the keys are compared then.
         missing_only = may_grow or may_have_expired(lake, run, table)
         _write_results(lake, run, batch, table, transaction, missing_only=missing_only)
-    store_counts()
+    if batch.summary.outcomes:
+        _note_new_outcomes(lake, run, before)
 
     run = _write_state(lake, run, batch, is_repeated=may_grow)
     return run, batch.summary
@@ -197,28 +188,14 @@ def _write_plans(lake: Lake, batch: RoutedBatch, later_ids: Sequence[int]) -> No
         store_batch_plans(lake, planned, later_ids, members, outcomes)
 
 
-def _prepare_counts(
-    lake: Lake, run: Run, counted: tuple[pa.Table, DataFrame | pa.Table] | None
-) -> Callable[[], object]:
-    """Return a function that stores a batch's paths and their counts.
-
-    The caller calls it once the outcomes and hops are written. It does nothing if the batch has no
-    hops, or if its counts might not match those tables. Readers then count from the tables
-    themselves.
-    """
-    period = run.restates
-    # Counts are replaced by put time only. `stragglers` and `kept` add or exclude some senders'
-    # puts by put_seq, so counts cannot replace such a period.
-    is_irregular_period = period and (period.stragglers or period.kept)
-    # A killed attempt may have stored rows already.
-    if counted is None or run.resumed or is_irregular_period:
-        return lambda: None  # Only a recount shows what the tables have afterwards.
-    update = CountUpdate.begin(lake)
-    changed_tables = (OUTCOMES.name, HOPS.name)
-    replaced = NEVER
-    if period:
-        replaced = TimeRanges.of([(FIRST if period.since is None else period.since, END)])
-    return partial(update.store, changed_tables, counted, replaced)
+def _note_new_outcomes(lake: Lake, run: Run, before: Version) -> None:
+    """Note the put times of a batch's commit, which the release of backlogs asks for next."""
+    if run.resumed or run.restates is not None or run.oldest_put_time > run.newest_put_time:
+        return
+    after = current_versions(lake, [OUTCOMES])[OUTCOMES.name]
+    if after.number == before.number + 1:
+        times = TimeRanges.of([(run.oldest_put_time, run.newest_put_time + 1)])
+        note_append(lake, OUTCOMES.name, before, after, times)
 
 
 def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
@@ -234,10 +211,7 @@ def write_endings(lake: Lake, rows: Sequence[Row]) -> None:
     if not new_rows:
         return
 
-    # A MERGE of delta-rs would store string views, which Arrow's readers cannot filter.
-    added = pa.Table.from_pylist(list(new_rows.values()), lake.arrow_schema(table))
-    new_ids = {ending_id for ending_id, _ in new_rows}
-    lake.replace(table, added, ENDING_ID, new_ids)
+    lake.append(table, pa.Table.from_pylist(list(new_rows.values()), lake.arrow_schema(table)))
 
 
 def commit_lost(lake: Lake, run: Run, batch: RoutedBatch, lost: Container[str]) -> None:

@@ -39,7 +39,6 @@ from clwl_spark.errors import (
     is_cannot_write,
     is_full_disk,
 )
-from clwl_spark.lakehouse.counts.writing import COUNT_TABLES
 from clwl_spark.lakehouse.route.engines.choose import (
     EMBEDDED,
     count_waiting,
@@ -114,6 +113,7 @@ from clwl_spark.tables import (
     HOPS,
     MESSAGES,
     OUTCOMES,
+    PATHS,
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
     ROUTE_PLANS,
@@ -239,7 +239,7 @@ def _prepare_and_run(
     with queries_released(lake.spark), releasing(), explaining_failures(lake):
         lake.expect("messages")
         lake.expect("snapshots")
-        walk_tables = (HOPS, HOP_ENDINGS, *COUNT_TABLES) if options.hops else ()
+        walk_tables = (HOPS, HOP_ENDINGS, PATHS) if options.hops else ()
         lake.create([*ALWAYS_WRITTEN, *walk_tables])
         # The workers load the exit again. This reports a wrong name even without messages.
         load_message_exit(options.message_exit)

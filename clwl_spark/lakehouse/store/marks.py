@@ -11,7 +11,8 @@ Whatever cannot be determined counts as changed.
 
 import hashlib
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
@@ -134,6 +135,21 @@ def add_pending(lake: Lake, table: Table, times: TimeRanges) -> None:
     if times & ~mark.pending:
         pending = mark.pending | times
         write_mark(lake, table, replace(mark, pending=pending, number=mark.number + 1))
+
+
+@contextmanager
+def keeping_valid(lake: Lake, marks: Table, tables: Sequence[Table]) -> Iterator[None]:
+    """Wrap commits to some tables that do not affect a mark's result, so that it stays valid."""
+    mark = read_mark(lake, marks)
+    watched = [table for table in tables if table.name in mark.versions]
+    pending = mark.only(watched).outdated(lake)
+    yield
+    mark = read_mark(lake, marks)
+    versions = {**mark.versions, **current_versions(lake, watched)}
+    if versions != mark.versions:
+        write_mark(
+            lake, marks, Mark(versions, mark.pending | pending, mark.number + 1, mark.digests)
+        )
 
 
 def current_versions(lake: Lake, tables: Iterable[Table]) -> dict[str, Version]:
@@ -305,11 +321,9 @@ def _changes_by_spark(lake: Lake, table: str, old: Version) -> TimeRanges:
         return ALWAYS
 
 
-def note_append(lake: Lake, table: str, old: Version, new: Version, times: pa.ChunkedArray) -> None:
+def note_append(lake: Lake, table: str, old: Version, new: Version, times: TimeRanges) -> None:
     """Note the put times of our own append, so that Spark need not search for them."""
-    first, last = _epoch_micros(pa.array(pc.min_max(times).values()))
-    period = TimeRanges.of([(first, last + 1)]).rounded(SECOND)
-    lake.once_per_version(table, (_APPENDED, old, new), lambda: period)
+    lake.once_per_version(table, (_APPENDED, old, new), lambda: times.rounded(SECOND))
 
 
 def _appended_times(lake: Lake, table: str, old: Version, now: Version) -> TimeRanges:

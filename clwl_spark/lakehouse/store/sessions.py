@@ -50,7 +50,6 @@ from clwl_spark.spark.filesystem.locations import absolute, is_store, is_uri, jo
 from clwl_spark.spark.stored_rows import store_rows_under
 from clwl_spark.spark.supported import require_delta, require_session
 from clwl_spark.tables import (
-    COUNT_MARKS,
     GATE_MARKS,
     IN_LEDGER,
     LEDGER,
@@ -59,6 +58,8 @@ from clwl_spark.tables import (
     ROUTE_PLANS,
     TABLES,
 )
+from clwl_spark.tables.backlogs import HELD_MARKS
+from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 FEW_ROWS: Final = 100_000
@@ -269,7 +270,9 @@ def _survey_tables(
     ledger = Ledger.in_folder(settings.lake)
     names = _folders(settings, ledger, asked)
     folders = _folders(settings, ledger, TABLES)
-    marks = {COUNT_MARKS.name, GATE_MARKS.name}.intersection(asked)
+    marks = {PUBLISHED_MARKS.name, GATE_MARKS.name}.intersection(asked)
+    if PUBLISHED_MARKS.name in marks:  # It does not watch the outcomes itself.
+        marks.add(HELD_MARKS.name)
     unmarked_times = NEVER if marks else ALWAYS
     for name in marks:
         unmarked_times |= newest_mark_in(ledger.rows(name)).outdated_in_folders(folders.__getitem__)

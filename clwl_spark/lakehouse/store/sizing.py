@@ -8,15 +8,16 @@ from typing import Final
 from pyspark.errors import PySparkException
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import read_mark
 from clwl_spark.lakehouse.store.periods import file_bounds
 from clwl_spark.lakehouse.store.protocol import files_reaching
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.spark.conf import ONE_JOB_ROWS, in_one_task, tuned_for
 from clwl_spark.spark.frames import count_rows
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables import COUNT_MARKS, OUTCOMES, PATH_COUNTS, Table
+from clwl_spark.tables import OUTCOMES, Table
 from clwl_spark.tables.counts import BUCKET
+from clwl_spark.tables.published import FINAL_COUNTS
 
 _BYTES_PER_ROW: Final = 16
 """About the least that a row of traffic takes in a file."""
@@ -40,11 +41,9 @@ def sized_for_counts(lake: Lake, *others: Table) -> AbstractContextManager[None]
     """Tune Spark for queries on the counts of a lake's period, and on some other tables."""
     if lake.is_embedded:
         return nullcontext()
-    # The counts are stored in buckets of ten minutes, and their mark says which are out of date.
     period = TimeRanges.during(lake.span).rounded(BUCKET)
-    outdated_times = read_mark(lake, COUNT_MARKS).outdated(lake) & period
     # Where the stored counts are out of date, the queries have to count the outcomes.
-    source = OUTCOMES if outdated_times else PATH_COUNTS
+    source = OUTCOMES if uncounted_times(lake) & period else FINAL_COUNTS
     return sized_for(lake, [source, *others], period)
 
 

@@ -21,6 +21,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import InputError, LakeStateError, TopologyError
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import keeping_valid
 from clwl_spark.lakehouse.store.protocol import SMALL_ROWS
 from clwl_spark.lakehouse.stored_snapshots.listing import automatic_patches
 from clwl_spark.mq.vocabulary import SnapshotStatus
@@ -49,6 +50,7 @@ from clwl_spark.tables import (
     TABLES,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.published import PUBLISHED_MARKS
 from clwl_spark.tables.require import conform_to_table
 from clwl_spark.tables.topology import REMOVED
 
@@ -156,10 +158,12 @@ def forget_plans(lake: Lake, snapshot_ids: Collection[str]) -> None:
         return
     names = sorted(snapshot_ids)
     plans = lake.in_memory(ROUTE_PLANS.name, c.SNAPSHOT_ID, names, names=[c.PLAN_ID])
-    for batch in plans.to_batches(_PLANS_PER_DELETE):
-        lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *batch[c.PLAN_ID].to_pylist())
     if plans.num_rows:
-        lake.delete(ROUTE_PLANS.name, c.SNAPSHOT_ID, *names)
+        # The change of snapshots publishes their own days again, and the earlier ones can stay.
+        with keeping_valid(lake, PUBLISHED_MARKS, (ROUTE_CANDIDATES, ROUTE_PLANS)):
+            for batch in plans.to_batches(_PLANS_PER_DELETE):
+                lake.delete(ROUTE_CANDIDATES.name, c.PLAN_ID, *batch[c.PLAN_ID].to_pylist())
+            lake.delete(ROUTE_PLANS.name, c.SNAPSHOT_ID, *names)
     _delete_rows_naming(lake, SNAPSHOT_RESETS.name, (c.SNAPSHOT_ID, c.PREVIOUS_ID), names)
 
 

@@ -23,8 +23,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import first_names
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.feed_senders import read_feed_volume
-from clwl_spark.lakehouse.counts.reading import paths_of
-from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.counts.reading import as_routed, current_counts
 from clwl_spark.lakehouse.coverage.feeds import feed_loads
 from clwl_spark.lakehouse.coverage.rest_days import rest_days
 from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
@@ -390,23 +389,16 @@ def _run_of_newest_put(lake: Lake) -> Row | None:
 
 
 def _read_volumes(lake: Lake, since: datetime) -> Mapping[str, PutsByHour]:
-    """Return the number of puts from a time on, as {sender: {hour: puts}}.
-
-    The result is empty if the stored counts are missing or out of date.
-    """
+    """Return the number of puts from a time on, as {sender: {hour: puts}}."""
     # One put with a wrong clock must not make the days up to it look missing.
     zone = lake_zone(lake)
     end = _midnight(_hour(datetime.now(UTC) + _LIVE_FEED, zone) // HOURS, zone)
     period = lake.during(TimeSpan(since, end))
-    stored = stored_counts(period)
-    # `outdated` has the put times whose results have changed since they were counted.
-    if stored is None or stored.outdated:
-        return {}
+    counts, paths = current_counts(period)
     # The counts are by path. A path's first row names the queue manager on which its puts are made.
-    first_steps = paths_of(period, stored.counts).where(F.col(STEP) == 1)
-    paths = first_steps.select(PATH_ID, c.QMGR).distinct()
+    first_steps = paths.where(F.col(STEP) == 1).select(PATH_ID, c.QMGR)
     hours = F.floor(F.expr(local_sql(c.PUT_TIME, zone)) / HOUR).alias("hour")
-    sums = stored.counts.join(paths, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
+    sums = as_routed(counts).join(first_steps, PATH_ID).groupBy(c.QMGR, hours).agg(F.sum(WEIGHT))
     with sized_for_counts(period):
         volumes = sums.collect()
     senders: dict[str, dict[int, int]] = defaultdict(dict)

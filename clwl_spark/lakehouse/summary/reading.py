@@ -51,7 +51,7 @@ from clwl_spark.tables import (
     TIMELINE_GAPS,
     TOLERANCES,
 )
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
+from clwl_spark.tables.backlogs import HELD_MARKS, HELD_MESSAGES
 
 Finder = Callable[[Inquiry], Iterable[Doubt]]
 """Yields the doubts of one kind that concern an inquiry's period."""
@@ -95,7 +95,7 @@ _OTHER_TABLES: Final = (
     OUTCOMES,
     HOPS,
     HOP_ENDINGS,
-    HELD_COUNTS,
+    HELD_MESSAGES,
     HELD_MARKS,
     OBSERVED_ROUTES,
     REJECTED_MESSAGES,

@@ -5,7 +5,7 @@ manager is not certain. Messages *meet* a gap if they use its object during that
 can be long after their put if they have waited.
 
 A gap's `hop_name` is the channel or queue that an affected hop names. `held_paths` has a row for
-each wait of the messages that an outage holds up, and `held_counts` has their numbers.
+each wait of the messages that an outage holds up, and `final_counts` has their numbers.
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -18,9 +18,9 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.corrections.trust import undecided_hops
+from clwl_spark.lakehouse.counts.held import held_counts
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.events.gaps import GapKind
-from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.summary.brief_runs import without_explained_runs
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
@@ -35,7 +35,6 @@ from clwl_spark.tables.backlogs import (
     DELAYED_UNTIL,
     DOWN_SINCE,
     DOWN_UNTIL,
-    HELD_COUNTS,
     HELD_PATH_ID,
     HELD_PATHS,
     IS_OVER_LIMIT,
@@ -246,27 +245,19 @@ def _waits_by_queue(
     Each item is (queue manager, transmission queue, period of the puts, number of messages).
     """
     lake = inquiry.lake
-    # Return early if no message has waited, in the whole lake or else in this period.
-    if not (
-        lake.exists(HELD_COUNTS.name) and lake.count(HELD_COUNTS.name) and inquiry.counts.has_held
-    ):
+    if not inquiry.counts.has_held:
         return
     waits = where(inquiry.whole_lake.read(HELD_PATHS.name), kind)
     if is_known_empty(waits):
         return
     waits = reduce(DataFrame.where, conditions, waits)
     waits = waits.select(HELD_PATH_ID, AT_QMGR, c.XMITQ).distinct()
-    # The counts are in buckets of ten minutes, which can reach beyond the period. So each total is
-    # checked against the period again below.
-    counts = lake.read_times(HELD_COUNTS.name, TimeRanges.during(lake.span).rounded(BUCKET))
-    queues = counts.join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
+    queues = held_counts(lake).join(waits, HELD_PATH_ID).groupBy(AT_QMGR, c.XMITQ)
     totals = queues.agg(
         F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)), F.sum(WEIGHT)
     )
     for qmgr, xmitq, first, last, count in totals.collect():
-        span = TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1))
-        if span.overlaps(inquiry.span):
-            yield qmgr, xmitq, span, count
+        yield qmgr, xmitq, TimeSpan(from_epoch_micros(first), from_epoch_micros(last + 1)), count
 
 
 def possible_overflow(qmgr: str, xmitq: str, span: TimeSpan, count: int) -> Doubt:

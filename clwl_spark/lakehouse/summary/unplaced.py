@@ -26,6 +26,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
+from clwl_spark.lakehouse.counts.held import has_held, held_counts
 from clwl_spark.lakehouse.counts.recount import put_key
 from clwl_spark.lakehouse.events.differences import (
     CapturePair,
@@ -61,7 +62,6 @@ from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.tables import AUTHORITIES, LISTENERS, MESSAGES, TIMELINE_GAPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
-    HELD_COUNTS,
     HELD_PATH_ID,
     HELD_PATHS,
     LEFT_AT,
@@ -467,7 +467,7 @@ def _excess_at_peaks(inquiry: Inquiry, gap: Gap, limit: int) -> Iterator[_Findin
 def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:
     """Return the messages that wait during a gap on the transmission queue that it names."""
     lake = inquiry.whole_lake
-    if not lake.exists(HELD_COUNTS.name):
+    if not has_held(lake):
         return []
     # `held_paths` has a WAIT row for each wait on a path. A message that the full queue refused
     # never was on it. A null LEFT_AT means that the message is still waiting.
@@ -484,7 +484,7 @@ def _backlogs(inquiry: Inquiry, gap: Gap) -> list[_Backlog]:
 
     # Count the messages with those waits that were put before the gap ends, by when they leave.
     gap_end = micros_or(gap.until, LAST)
-    counts = lake.read(HELD_COUNTS.name).where(F.unix_micros(FIRST_PUT) < gap_end)
+    counts = held_counts(lake).where(F.unix_micros(FIRST_PUT) < gap_end)
     by_departure = counts.join(waits, HELD_PATH_ID).groupBy(LEFT_AT)
     sums = by_departure.agg(
         F.min(F.unix_micros(FIRST_PUT)), F.max(F.unix_micros(LAST_PUT)), F.sum(WEIGHT)

@@ -13,17 +13,17 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.time_ranges import NEVER
+from clwl_spark.lakehouse.validate.batch_traffic import batch_endings
 from clwl_spark.lakehouse.validate.outcomes import counted_tables, day_text
 from clwl_spark.lakehouse.validate.results import Arrivals
-from clwl_spark.lakehouse.validate.traffic import disposition_counts, open_endings
+from clwl_spark.lakehouse.validate.traffic import disposition_counts
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.routing.replan import plan_again
 from clwl_spark.routing.router import Router
-from clwl_spark.snapshots.table_source import MemoryTables, TableSource
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
-from clwl_spark.tables import REJECTED_MESSAGES, Table
+from clwl_spark.tables import Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import LAST_PUT, OUTCOME_HOP, WEIGHT
 from clwl_spark.tables.hops import AT_SEQ, HOP
@@ -62,18 +62,13 @@ def plan_first_hops(
 
 def summarize(counted: pa.Table, source: TableSource) -> Summaries:
     """Build the tables that need only the counts, the plans and the endings."""
-    # A lake's counts have each first hop twice: as an outcome, and as a hop.
     rows = frame_from_arrow(source.spark, counted)
-    as_stored = _first_hops(rows).withColumn(HOP, F.lit(OUTCOME_HOP))
     has_hops = HOP in counted.column_names
-    if has_hops:
-        as_stored = as_stored.union(rows).withColumn(c.OUT_OF_ORDER, F.lit(False))
-
-    no_rejects = {REJECTED_MESSAGES.name: source.arrow_schema(REJECTED_MESSAGES.name).empty_table()}
-    counts = Counts(Lake.of(MemoryTables.over(source, no_rejects)), as_stored, NEVER)
+    lacking = {c.OUT_OF_ORDER: F.lit(False)} if has_hops else {HOP: F.lit(OUTCOME_HOP)}
+    counts = Counts(Lake.of(source), rows.withColumns(lacking))
     frames = counted_tables(counts, has_hops=has_hops)
-    with open_endings(counts) as endings:
-        frames["disposition_counts"], arrivals = disposition_counts(endings)
+    endings = batch_endings(counts, has_hops=has_hops)
+    frames["disposition_counts"], arrivals = disposition_counts(endings)
     return Summaries({name: to_arrow(frame) for name, frame in frames.items()}, arrivals)
 
 

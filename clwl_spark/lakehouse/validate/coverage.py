@@ -12,7 +12,6 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import did_you_mean
-from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.validate.conditions import (
     columns_used,
@@ -57,13 +56,13 @@ from clwl_spark.tables import (
     TABLES,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import HOUR
+from clwl_spark.tables.published import TRAFFIC
 
 if TYPE_CHECKING:
     from clwl_spark.lakehouse.validate.sql import Comparison
 
 _TRAFFIC: Final = {MESSAGES.name, OUTCOMES.name, HOPS.name, *LAKE_VIEWS, "flows"}
-_OUTAGE_VIEWS: Final = {"outages", "waits", "backlogs", "counted_held", "held_sends"}
+_OUTAGE_VIEWS: Final = {"outages", "waits", "backlogs"}
 _EMPTY_IF_HEALTHY: Final = {
     INGEST_REJECTS.name,
     REJECTED_MESSAGES.name,
@@ -269,7 +268,7 @@ class Coverage:
     @cached_property
     def _not_followed(self) -> int:
         sql = "SELECT sum(not_followed) FROM hop_coverage"
-        with open_views(read_counts(Lake.of(self.source), HOUR), [sql]) as views:
+        with open_views(Lake.of(self.source), [sql]) as views:
             return views.query(sql).collect()[0][0] or 0
 
 
@@ -357,7 +356,7 @@ def _needs_later_hops(gate: Gate) -> bool:
     if "puts" in names and not _reads_last_hop(gate):  # It lists every put, and its first hop.
         names.remove("puts")
     underlying = required_tables(*(f"FROM {name}" for name in names))
-    return HOPS.name in underlying or PATHS.name in underlying
+    return not {HOPS.name, PATHS.name, TRAFFIC.name}.isdisjoint(underlying)
 
 
 def _reads_last_hop(gate: Gate) -> bool:

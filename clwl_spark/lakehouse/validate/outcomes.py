@@ -30,8 +30,9 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.reading import (
     Counts,
+    as_routed,
     counted_puts,
-    current_tables,
+    current_counts,
     weighted_columns,
     with_unit_weight,
 )
@@ -40,8 +41,8 @@ from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced
-from clwl_spark.lakehouse.store.marks import read_mark
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.summary.stored import stored_doubts
 from clwl_spark.lakehouse.validate.engines import SqlView
@@ -56,7 +57,6 @@ from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_rows, has_row, is_known_empty, may_have_row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import (
-    COUNT_MARKS,
     MESSAGES,
     OUTCOMES,
     PATHS,
@@ -179,7 +179,7 @@ def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> 
     nothing to that, and are most of both tables.
     """
     tables = (ROUTE_PLANS, ROUTE_CANDIDATES)
-    if read_mark(lake, COUNT_MARKS).outdated(lake):  # Then `paths` does not list every plan.
+    if uncounted_times(lake):  # Then `paths` may lack the plans of puts that were not followed.
         return [lake.read_or_empty(table.name) for table in tables]
     plan_ids = [rows.select(c.PLAN_ID) for rows in (outcomes, later_hops, lake.read(PATHS.name))]
     used = checkpoint(reduce(DataFrame.union, plan_ids).distinct())
@@ -190,8 +190,8 @@ def _plans_of_period(lake: Lake, outcomes: DataFrame, later_hops: DataFrame) -> 
 
 
 def _hops_with_adjacent_days(lake: Lake) -> DataFrame:
-    paths, counts = current_tables(_with_adjacent_days(lake))
-    return counts.groupBy(PATH_ID).agg(F.sum(WEIGHT).alias(WEIGHT)).join(paths.distinct(), PATH_ID)
+    counts, paths = current_counts(_with_adjacent_days(lake))
+    return as_routed(counts).groupBy(PATH_ID).agg(F.sum(WEIGHT).alias(WEIGHT)).join(paths, PATH_ID)
 
 
 def _with_adjacent_days(lake: Lake) -> Lake:
@@ -317,7 +317,7 @@ def _later_counts(counts: Counts) -> DataFrame:
     }
     hops = hops.withColumns(as_put)
     zone = lake_zone(counts.lake)
-    if counts.detail and counts.lake.memory is None:
+    if counts.stored is None and counts.lake.memory is None:
         # These rows have real names, where the plans have those of their class.
         day = F.timestamp_micros(F.expr(round_down_sql(c.PUT_TIME, DAY, zone)))
         by_day = hops.withColumn(c.PUT_TIME, day).groupBy(

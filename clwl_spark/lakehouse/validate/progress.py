@@ -6,7 +6,7 @@ from typing import Final
 
 from pyspark.sql import DataFrame
 
-from clwl_spark.lakehouse.counts.reading import Counts, read_counts
+from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.views.frames import open_views
 from clwl_spark.spark.frames import collect_rows, frame_from_rows
@@ -15,44 +15,46 @@ from clwl_spark.tables.counts import WEIGHT
 
 _SCHEMA: Final = "qmgr string, day string, messages bigint, counted bigint"
 
-# A publication has any number of endings. A path without `via` can lack its last hops.
+# A publication has any number of endings, and a path without `via` can lack its last hops.
+# A row of `traffic` without a cause has no stored ending.
 _TOTALS: Final = """
-WITH parts AS (
-  SELECT qmgr, put_time, plan_id, messages AS outcomes, 0 AS followed, 0e0 AS ended,
-    false AS is_published, false AS may_be_open
-  FROM counted_outcomes
-  UNION ALL
-  SELECT qmgr, put_time, first_plan_id, 0, CASE WHEN hop = 1 THEN messages ELSE 0 END, 0e0,
-    object_type = 'TOPIC' OR ends = 'TOPIC', via IS NULL
-  FROM weighted_hops
-  UNION ALL
-  SELECT qmgr, put_time, first_plan_id, 0, 0, messages,
-    subscription IS NOT NULL OR disposition = 'no_subscriber', false
-  FROM counted_endings
+WITH routed AS (
+  SELECT path_id, min(qmgr) AS qmgr, count(CASE WHEN hop = 1 THEN 1 END) AS first_hops,
+    bool_or(object_type = 'TOPIC' OR coalesce(ends, '') IN ('TOPIC', 'NOT_FOLLOWED')
+      OR (via IS NULL AND is_open)) AS has_any_endings
+  FROM current_paths
+  GROUP BY path_id
 ),
-by_plan AS (
-  SELECT qmgr, floor(unix_seconds(put_time) / 86400) AS day, plan_id,
-    sum(outcomes) AS outcomes, sum(followed) AS followed,
-    CASE
-      WHEN max(is_published) THEN sum(followed)
-      WHEN max(may_be_open) THEN greatest(sum(followed), sum(ended))
-      ELSE sum(ended)
-    END AS ended
-  FROM parts
-  GROUP BY 1, 2, 3
+parts AS (
+  SELECT routed_path_id AS path_id, put_date, messages AS puts, 0 AS followed, 0e0 AS ended,
+    false AS is_published
+  FROM final_counts
+  UNION ALL
+  SELECT path_id, put_date, 0, messages, 0e0, false FROM final_counts
+  UNION ALL
+  SELECT path_id, put_date, 0, 0, messages,
+    subscription IS NOT NULL OR disposition = 'no_subscriber'
+  FROM traffic WHERE cause IS NOT NULL
+),
+by_path AS (
+  SELECT r.qmgr, put_date, sum(puts * coalesce(first_hops, 0)) AS outcomes,
+    sum(followed) AS followed,
+    if(bool_or(is_published OR has_any_endings), sum(followed), sum(ended)) AS ended
+  FROM routed AS r
+  RIGHT JOIN parts AS p ON p.path_id = r.path_id
+  GROUP BY r.qmgr, put_date, p.path_id
 )
-SELECT qmgr, date_from_unix_date(CAST(day AS INT)) AS day, sum(outcomes) AS outcomes,
-  sum(followed) AS followed, sum(ended) AS ended, max(abs(ended - followed)) >= 0.5 AS differs
-FROM by_plan
+SELECT qmgr, put_date AS day, sum(outcomes) AS outcomes, sum(followed) AS followed,
+  sum(ended) AS ended, max(abs(ended - followed)) >= 0.5 AS differs
+FROM by_path
 GROUP BY 1, 2
 """
 
 
 @contextmanager
-def open_totals(counts: Counts) -> Iterator[DataFrame]:
-    """Yield each sender's daily messages and endings. The counts need a grain of a day or less."""
-    with open_views(counts, [_TOTALS]) as views:
-        views.add("weighted_hops", counts.hops)
+def open_totals(lake: Lake) -> Iterator[DataFrame]:
+    """Yield each sender's daily outcomes, messages and endings."""
+    with open_views(lake, [_TOTALS]) as views:
         yield views.query(_TOTALS)
 
 

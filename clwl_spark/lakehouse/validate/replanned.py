@@ -58,7 +58,7 @@ def replan_for_gates(
     # If the few paths are in memory, they show without a query that there is nothing to plan.
     lacks_plan = pc.field(c.VIA).is_null() | (pc.field(c.OBJECT_TYPE) == ObjectType.TOPIC.value)
     paths = lake.read_or_empty(PATHS.name)
-    if not (counts.detail or may_have_row(paths, (pc.field(HOP) > 1) & lacks_plan)):
+    if not (counts.stored is None or may_have_row(paths, (pc.field(HOP) > 1) & lacks_plan)):
         return None, []
     is_unplanned = (F.col(HOP) > 1) & lacks_stored_plan() & F.coalesce(HAPPENS, F.lit(True))
     hops = counts.hops.where(is_unplanned).withColumn(_NEW_ID, F.xxhash64(*_PUT_KEY))

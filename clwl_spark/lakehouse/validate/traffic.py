@@ -8,7 +8,6 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import TIMED_TABLES
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -17,7 +16,6 @@ from clwl_spark.lakehouse.validate.results import Arrivals
 from clwl_spark.lakehouse.validate.suites import Gates, names_read_by_gate, tables_read_by_gate
 from clwl_spark.lakehouse.views.definitions import described_views, required_tables
 from clwl_spark.lakehouse.views.frames import open_views, view_frame
-from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.frames import collect_rows, frame_from_arrow, named_frames
@@ -25,7 +23,7 @@ from clwl_spark.tables import TABLES
 
 ReadTable = Callable[[str], DataFrame]
 _ENDINGS: Final = "SELECT * FROM dispositions_per_hour WHERE disposition <> 'rejected'"
-_KEY: Final = (
+ENDING_KEY: Final = (
     *("qmgr", "disposition", "is_harm", "has_arrived", "is_expected", "progress"),
     *("cause", "cause_qmgr", "cause_object"),
 )
@@ -57,9 +55,7 @@ def reads_detail(gates: Gates) -> bool:
 
 
 @contextmanager
-def table_reader(
-    source: TableSource, rule_set: Callable[[], RuleSet] | None
-) -> Iterator[ReadTable]:
+def table_reader(source: TableSource) -> Iterator[ReadTable]:
     """Yield a function that returns a table or view."""
     with ExitStack() as lifetime:
 
@@ -68,16 +64,16 @@ def table_reader(
             if name in TABLES and name not in described_views():
                 return source.read_or_empty(name)
             frames = lifetime.enter_context(named_frames(source.spark))
-            return view_frame(Lake.of(source), frames, name, rule_set, is_current=True)
+            return view_frame(Lake.of(source), frames, name, is_current=True)
 
         yield read
 
 
 @contextmanager
-def open_endings(counts: Counts) -> Iterator[DataFrame]:
+def open_endings(lake: Lake) -> Iterator[DataFrame]:
     """Yield the sums of `dispositions_per_hour` by day, sender, disposition and root cause."""
-    with open_views(counts, [_ENDINGS]) as views:
-        groups = views.query(_ENDINGS).groupBy(day_text("day", lake_zone(counts.lake)), *_KEY)
+    with open_views(lake, [_ENDINGS]) as views:
+        groups = views.query(_ENDINGS).groupBy(day_text("day", lake_zone(lake)), *ENDING_KEY)
         yield groups.agg(F.sum("messages").alias("messages"), F.min("detail").alias("detail"))
 
 

@@ -33,6 +33,7 @@ from clwl_spark.lakehouse.stored_snapshots.listing import (
 )
 from clwl_spark.lakehouse.validate.batch import Batch
 from clwl_spark.lakehouse.validate.batch_differences import BatchComparison
+from clwl_spark.lakehouse.validate.batch_traffic import batch_endings, counted_paths
 from clwl_spark.lakehouse.validate.coverage import Coverage
 from clwl_spark.lakehouse.validate.evaluate import (
     IN_MEMORY_ROWS,
@@ -99,7 +100,7 @@ from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.routing.planning.plans import RuleSet
 from clwl_spark.rows import group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.table_source import TableSource, column_tuples
+from clwl_spark.snapshots.table_source import MemoryTables, TableSource, column_tuples
 from clwl_spark.spark.frames import frame_from_arrow, is_known_empty, to_arrow
 from clwl_spark.spark.materialize import frame_at_hand
 from clwl_spark.tables import MESSAGES, SNAPSHOTS
@@ -411,11 +412,9 @@ def validate_outcomes(
         gates = replace(gates, notes=(*gates.notes, *notes))
 
         frames = outcome_tables(lake, accounts, counts, replanned)
-        judged_counts = counts
         if judged.leaves_out_puts:
             frames |= put_tables(judged)
-            judged_counts = read_counts(judged, DAY)
-        with open_totals(counts) as totals, open_endings(judged_counts) as endings:
+        with open_totals(lake) as totals, open_endings(judged) as endings:
             frames = fetch_together({**frames, "totals": totals, "endings": endings})
             scanned = None if new_rows else accounts.outcomes
             frames["miscounted_messages"] = miscounted_messages(lake, frames.pop("totals"), scanned)
@@ -464,12 +463,14 @@ def run_gates_on_batch(batch: Batch, options: ValidationSettings) -> ValidationR
             frames[name] = frame_at_hand(source.spark, table)
         arrivals = summaries.arrivals
     else:
-        with open_endings(Counts.of_detail(Lake.of(source))) as endings:
-            frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(endings)
+        endings = batch_endings(Counts.of_detail(Lake.of(source)), has_hops=batch.has_hops)
+        frames[_DISPOSITION_COUNTS], arrivals = disposition_counts(endings)
 
+    counted = {}
     if any(reads_paths(gate) for gate in gates.user_gates):
         source = batch.with_later_plans(source)
-    source = batch.with_own_columns(source)
+        counted = counted_paths(source, has_hops=batch.has_hops)
+    source = MemoryTables.over(batch.with_own_columns(source), counted)
     report = _run_outcome_gates(source, fetch_together(frames), gates, options, started, arrivals)
     return replace(report, skipped=(*skipped, *report.skipped))
 
@@ -522,7 +523,7 @@ def evaluate_gates(
     source = inputs.lake
     paths = inputs.user_paths
     snapshot_id = subject.name if subject.scope == GateScope.TOPOLOGY else ""
-    with table_reader(source, options.rule_set) as read_from_lake:
+    with table_reader(source) as read_from_lake:
 
         def read_table(name: str) -> DataFrame:
             if paths and name in PATH_TABLE_COLUMNS:

@@ -62,7 +62,7 @@ def read_outages(inquiry: Inquiry) -> list[Outage]:
     """Return the outages that an inquiry's puts waited for, the latest first."""
     if not inquiry.counts.has_held:
         return []
-    with open_views(inquiry.counts, [_WAITS]) as views:
+    with open_views(inquiry.lake, [_WAITS]) as views:
         rows = to_arrow(views.query(_WAITS)).to_pylist()
     groups = group_by(sorted(rows, key=str), lambda row: (row["started"], row["outage"]))
     outages = []

@@ -3,14 +3,10 @@
 A file begins with lines `-- key: value`; lines `--   more` continue the value. The rest is one
 query. A view has the keys `title`, `row` (what a row is) and `column NAME` for each column, in
 order.
-
-The COUNTED views have a weight for each row, so a command can supply their rows from the stored
-counts instead of running their SQL.
 """
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import tzinfo
 from functools import cache, partial
@@ -20,26 +16,17 @@ from pathlib import Path
 from typing import Final
 
 from clwl_spark.errors import InputError
+from clwl_spark.lakehouse.answers.standings import CHANNEL_RULES, obstacle_sql
 from clwl_spark.lakehouse.views.shown import SHOWN_TABLES, shown_sql
 from clwl_spark.mq.algorithm.rules import rules_as_sql_values
+from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
-from clwl_spark.tables import TABLES
+from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, TABLES
 from clwl_spark.tables.changes import SHOWN_COLUMNS
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.declare import FOR_ANALYSTS
-from clwl_spark.tables.published import ANSWERS, DAY_TABLES
+from clwl_spark.tables.published import ANSWERS
 from clwl_spark.tables.timestamps import DAY, HOUR
-
-COUNTED: Final = frozenset(
-    {
-        "counted_outcomes",
-        "counted_hops",
-        "counted_lengths",
-        "counted_current",
-        "counted_held",
-    }
-)
-"""The views that stored counts can replace."""
 
 _KEYED: Final = re.compile(r"-- (?P<key>title|row|question|answers|column \w+): (?P<value>\S.*)")
 _CONTINUED: Final = re.compile(r"-- {3,}(?P<value>\S.*)")
@@ -47,8 +34,6 @@ _PLACEHOLDER: Final = (
     r"\{(?P<name>\w+)\}|\{messages (?P<estimated>[^}]+)\}|\{count (?P<counted>[^}]+)\}"
     r"|\{seconds (?P<span>[^}]+)\}"
 )
-_DETAIL_TABLES: Final = frozenset({"messages", "outcomes", "hops"})
-"""These have a row for each message, which no count can replace."""
 _SECONDS: Final = (
     "(extract(DAY FROM SPAN) * 86400e0 + extract(HOUR FROM SPAN) * 3600\n"
     "    + extract(MINUTE FROM SPAN) * 60 + floor(extract(SECOND FROM SPAN)))"
@@ -173,31 +158,23 @@ def described_views() -> Mapping[str, View]:
     return {**published, **all_views()}
 
 
-def required_views(sql: str, supplied: AbstractSet[str] = frozenset()) -> list[View]:
-    """Return the views that a query needs, directly or indirectly, in an order to create them.
-
-    The caller provides the rows of the `supplied` views, so the views behind those are not
-    included.
-    """
+def required_views(sql: str) -> list[View]:
+    """Return the views that a query needs, directly or indirectly, in an order to create them."""
     views = all_views()
     needed: set[str] = set()
     newly_needed = _referenced_names(sql, views)
     while newly_needed:
         needed |= newly_needed
         used: set[str] = set()
-        for name in newly_needed - supplied:
+        for name in newly_needed:
             used |= _referenced_names(views[name].sql, views)
         newly_needed = used - needed
     return [view for name, view in views.items() if name in needed]
 
 
-def required_tables(*queries: str, supplied: AbstractSet[str] = frozenset()) -> list[str]:
-    """Return the sorted names of the lake's tables that queries read, directly or through views.
-
-    The `supplied` views need no tables.
-    """
-    views = [view for sql in queries for view in required_views(sql, supplied)]
-    definitions = {view.sql for view in views if view.name not in supplied}
+def required_tables(*queries: str) -> list[str]:
+    """Return the sorted names of the lake's tables that queries read, directly or through views."""
+    definitions = {view.sql for sql in queries for view in required_views(sql)}
     tables: set[str] = set()
     for sql in (*queries, *definitions):
         tables |= _referenced_names(sql, TABLES)
@@ -209,16 +186,9 @@ def sources_of(sql: str) -> set[str]:
     return _referenced_names(sql, (*TABLES, *all_views()))
 
 
-def can_use_counts(sql: str) -> bool:
-    """Return whether a query only sums messages, so that stored counts can answer it."""
-    # Collect all that the query reads, without looking behind the views that counts replace. It
-    # qualifies if it reads one of those or a published table, and none with a row for each message.
-    sources = sources_of(sql)
-    for view in required_views(sql, COUNTED):
-        if view.name not in COUNTED:
-            sources |= sources_of(view.sql)
-    summed = COUNTED | {table.name for table in DAY_TABLES}
-    return bool(sources & summed) and sources.isdisjoint(_DETAIL_TABLES)
+def reads_single_messages(sql: str) -> bool:
+    """Return whether a query reads a row for each routed message, and not only their counts."""
+    return not {MESSAGES.name, OUTCOMES.name, HOPS.name}.isdisjoint(required_tables(sql))
 
 
 def duckdb_sql(sql: str, zone: tzinfo) -> str:
@@ -284,9 +254,12 @@ def read_sql_files(folder: Path) -> list[tuple[str, str]]:
     - `{is_harm}` and `{has_arrived}` are conditions on `e`, and `{failure}` names its harm.
     - `{is_final}` selects the rows `e` that end the messages of `h`.
     - `{is_late}`, `{progress}` and the three columns of a cause also use the delay of `h`.
-    - `{messages CONDITION}` sums rows of `dispositions_per_hour` to a whole number, and never
+    - `{messages CONDITION}` sums rows of `traffic` or its views to a whole number, and never
       rounds an estimate down to 0.
-    - `{count}` and `{count CONDITION}` sum the weights of the other `counted_` views.
+    - `{count}` and `{count CONDITION}` sum the whole numbers of messages in other counts.
+    - `{stopped}` lists the dispositions of a message that goes no further.
+    - `{obstacle}` words why a candidate is no route, and `{loses_channel}` selects the rules that
+      can leave its host another channel.
     - `{seconds END - START}` is the whole seconds between two times.
     - `{applications}` lists a group's first few values of `application`, in the order of `place`.
     """
@@ -322,6 +295,9 @@ def _sql_fragments() -> dict[str, str]:
     return {
         "count": "CAST(sum(messages) AS BIGINT)",
         "ladder": rules_as_sql_values(),
+        "obstacle": obstacle_sql(),
+        "loses_channel": f"eliminated_by IN {CHANNEL_RULES}",
+        "stopped": _literals(HARMFUL - {Disposition.LOOPING}),
         "is_harm": is_harm,
         # An ending with 0 copies is only a doubt. A null `ends` means that the path continues, so
         # an ending that cut it off at the hop limit or a loop is from before more hops were
@@ -346,8 +322,11 @@ def _sql_fragments() -> dict[str, str]:
 
 def _ending_has(column: str, values: Iterable[str]) -> str:
     """Return the SQL condition that a column of the ending `e` has one of some values."""
-    literals = sorted(repr(str(value)) for value in values)
-    return f"coalesce(e.{column}, '') IN ({', '.join(literals)})"
+    return f"coalesce(e.{column}, '') IN {_literals(values)}"
+
+
+def _literals(values: Iterable[str]) -> str:
+    return f"({', '.join(sorted(repr(str(value)) for value in values))})"
 
 
 def _application_list() -> str:

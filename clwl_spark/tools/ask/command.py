@@ -94,15 +94,17 @@ class AskOptions(PeriodOptions):
 
     def table_access(self) -> TableAccess:
         from clwl_spark.lakehouse.questions.sql import all_questions
-        from clwl_spark.lakehouse.views.definitions import required_tables
-        from clwl_spark.tables import COUNT_MARKS, OUTCOMES
+        from clwl_spark.lakehouse.views.definitions import reads_single_messages, required_tables
+        from clwl_spark.tables import OUTCOMES
+        from clwl_spark.tables.published import PUBLISHED_MARKS
 
         if self.create_views:
             return TableAccess(needs=OUTCOMES.name)
         questions = all_questions().values() if self.name is None else [self.question()]
-        marks = [COUNT_MARKS.name] if all(x.uses_counts for x in questions) else []
+        needs_messages = any(x.object_name or reads_single_messages(x.sql) for x in questions)
+        others = [OUTCOMES.name] if needs_messages else [PUBLISHED_MARKS.name]
         return TableAccess(
-            [*required_tables(*(x.sql for x in questions)), *marks], needs=OUTCOMES.name
+            [*required_tables(*(x.sql for x in questions)), *others], needs=OUTCOMES.name
         )
 
 

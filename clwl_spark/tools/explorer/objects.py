@@ -45,7 +45,7 @@ from clwl_spark.tables import (
     TOPICS,
 )
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.backlogs import HELD_MESSAGES
 from clwl_spark.tables.timestamps import (
     SECOND,
     format_micros,
@@ -125,7 +125,10 @@ def lake_contents(context: Context) -> LakeContents:
     lake = context.source
     states = table_states(
         lake,
-        [table.name for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS, HELD_COUNTS)],
+        [
+            table.name
+            for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES)
+        ],
     )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     # Report the latest snapshots to the request's handler if they failed validation. It adds a

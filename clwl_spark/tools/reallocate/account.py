@@ -15,7 +15,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.progress import is_up_to_date
-from clwl_spark.lakehouse.counts.held import has_held, held_steps, without_held
+from clwl_spark.lakehouse.counts.held import all_held_counts, has_held, held_steps, without_held
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit, hops_missing_from
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.text.lists import other_than
@@ -25,7 +25,6 @@ from clwl_spark.spark.frames import collect_dicts
 from clwl_spark.tables import HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
-    HELD_COUNTS,
     HELD_PATH_ID,
     HELD_PATHS,
     LEFT_AT,
@@ -131,7 +130,7 @@ def wait_periods(lake: Lake, qmgrs: Collection[str]) -> list[Row]:
         lake.read(HELD_PATHS.name).withColumn(HELD_UNTIL, held_until()).dropna(subset=[HELD_UNTIL])
     )
     waits = waits.where(F.col(AT_QMGR).isin(*qmgrs))
-    counted = waits.join(lake.read(HELD_COUNTS.name), HELD_PATH_ID)
+    counted = waits.join(all_held_counts(lake), HELD_PATH_ID)
     first_arrival = F.unix_micros(F.min(F.coalesce(REACHED_AT, FIRST_PUT)))
     periods = counted.groupBy(AT_QMGR, c.CHANNEL, HELD_UNTIL, WAIT_END).agg(
         first_arrival.alias(REACHED_AT), F.sum(WEIGHT).alias(WEIGHT)

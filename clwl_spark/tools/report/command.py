@@ -39,16 +39,16 @@ class ReportOptions(PeriodOptions):
 
     def table_access(self) -> TableAccess:
         from clwl_spark.tables import (
-            COUNT_MARKS,
             OBSERVED_ROUTES,
             OUTCOMES,
             ROUTE_CANDIDATES,
             ROUTE_PLANS,
             ROUTED,
         )
+        from clwl_spark.tables.published import PUBLISHED_MARKS
 
         reads = (*ROUTED, ROUTE_PLANS.name, ROUTE_CANDIDATES.name, OBSERVED_ROUTES.name)
-        return TableAccess((*reads, COUNT_MARKS.name), needs=OUTCOMES.name)
+        return TableAccess((*reads, PUBLISHED_MARKS.name), needs=OUTCOMES.name)
 
 
 def run(context: Context, options: ReportOptions) -> ReportResult:

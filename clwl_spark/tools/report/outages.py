@@ -11,10 +11,12 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.held import has_held, held_counts
 from clwl_spark.lakehouse.counts.reading import Counts
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.views.frames import open_views_over
+from clwl_spark.lakehouse.views.frames import open_views
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
+from clwl_spark.tables.counts import PATH_ID
+from clwl_spark.tables.published import FINAL_COUNTS
 from clwl_spark.tables.timestamps import format_timestamp, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 from clwl_spark.tools.reallocate.account import held_until
@@ -39,8 +41,9 @@ def read_outages(counts: Counts) -> list[Row]:
     if not (counts.has_held or earlier):
         return []
     held = held_counts(lake)
-    frames = {"counted_held": held.unionByName(earlier) if earlier else held}
-    with open_views_over(lake, ["outages", "backlogs"], frames) as views:
+    held = held.unionByName(earlier) if earlier else held
+    frames = {FINAL_COUNTS.name: held.withColumn(PATH_ID, F.col(HELD_PATH_ID))}
+    with open_views(lake, [_OUTAGES, _BACKLOGS], frames) as views:
         outages = _json_rows(views.query(_OUTAGES))
         changes = _json_rows(views.query(_BACKLOGS))
         carried = {}

@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(1800)]
 SAME_KEYS = ("verdict", "progress", "causes", "outages")
 SAME_TABLES = (
     *("outcomes", "hops", "balance_history", "route_candidates"),
-    *("path_counts", "held_counts"),
+    "final_counts",
 )
 
 

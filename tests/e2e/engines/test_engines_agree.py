@@ -33,8 +33,8 @@ pytestmark = [pytest.mark.full, pytest.mark.spark, pytest.mark.timeout(3600)]
 FILLED_TABLES = (
     *("messages", "rejected_messages", "sightings", "observed_routes", "status_events"),
     *("route_plans", "route_candidates", "outcomes", "hops", "hop_endings", "balance_history"),
-    *("paths", "path_counts", "held_messages", "held_paths", "held_counts"),
-    *("recorded_results", "recorded_counts", "timeline_gaps", "stored_doubts"),
+    *("paths", "final_counts", "held_messages", "held_paths"),
+    *("recorded_results", "timeline_gaps", "stored_doubts"),
 )
 REWRITTEN_VIEWS = ("puts", "dispositions_per_hour", "outages")
 """Together with `changes-per-day`, these use each expression that is rewritten for Spark."""

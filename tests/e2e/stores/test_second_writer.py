@@ -16,19 +16,20 @@ from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.routing.plans.plan_maker import check_unchanged, read_versions
 from clwl_spark.spark.filesystem.access import delta_options
 from clwl_spark.spark.filesystem.files import delete_folder
-from clwl_spark.tables import PATH_COUNTS, PATHS, SNAPSHOTS
+from clwl_spark.tables import PATHS, SNAPSHOTS
+from clwl_spark.tables.published import FINAL_COUNTS
 
 pytestmark = pytest.mark.full
 
 WATCHED = PATHS.name
-OTHER = PATH_COUNTS.name
+OTHER = FINAL_COUNTS.name
 
 
 @pytest.fixture
 def lake(spark, proxy, tmp_path):
     proxy.seen.clear()
     lake = Lake(spark, f"s3://{BUCKET}/{tmp_path.name}")
-    lake.create([PATHS, PATH_COUNTS, SNAPSHOTS])
+    lake.create([PATHS, FINAL_COUNTS, SNAPSHOTS])
     append(lake, WATCHED, 1)
     yield lake
     delete_folder(lake.root)

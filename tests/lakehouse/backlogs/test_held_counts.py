@@ -11,14 +11,10 @@ from support.lakes.lake_rows import table_folder
 from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
-from clwl_spark.cli import main
-from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
-from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
-from clwl_spark.tables import COUNT_MARKS, PATH_COUNTS
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS
+from clwl_spark.tables.published import FINAL_COUNTS, PUBLISHED_MARKS
 from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.core
@@ -95,25 +91,23 @@ def test_a_wait_ends_once_although_its_put_was_deleted(lake, folder, tmp_path):
     assert stored_progress(folder) == {"arrived": 2, "arrived_late": 4}
 
 
-def test_the_next_writer_repairs_held_counts_before_it_publishes(lake, folder):
-    double(folder, HELD_COUNTS)
+def test_the_next_writer_repairs_counts_that_another_program_has_changed(lake, folder):
+    double(folder, FINAL_COUNTS)
     lake.init(time_zone="Asia/Tokyo")
     assert progress_of(lake) == {"arrived": 2, "waiting": 4}
+    assert [row.messages for row in lake.view("waits").collect()] == [2, 2]
 
 
-def test_a_negative_count_is_an_error_and_is_never_published(lake, folder, capsys):
-    double(folder, HELD_COUNTS)
-    mark_as_valid(lake, HELD_MARKS, HELD_COUNTS)
-    with pytest.raises(LakeStateError, match="clwl maintain"):
-        lake.init(time_zone="Asia/Tokyo")
-    assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
-    assert main(["ask", "arrivals", "--lake", str(folder)]) == 2
-    assert "clwl maintain" in capsys.readouterr().err
+@pytest.mark.parametrize("table", ["hop_endings", "paths"])
+def test_messages_whose_path_or_ending_was_deleted_are_published_as_unknown(lake, folder, table):
+    DeltaTable(folder / table).delete("disposition = 'waiting'")
+    lake.init()
+    assert stored_progress(folder) == {"arrived": 2, "unknown": 4}
 
 
 def test_doubled_counts_fail_the_gate(lake, folder):
-    double(folder, PATH_COUNTS)
-    mark_as_valid(lake, COUNT_MARKS, PATH_COUNTS)
+    double(folder, FINAL_COUNTS)
+    mark_as_valid(lake, PUBLISHED_MARKS, FINAL_COUNTS)
     result = lake.validate(outcomes=True)
     assert result.failed
     assert "outcomes.progress" in set(result.findings["gate"])
@@ -123,5 +117,5 @@ def test_doubled_counts_fail_the_gate(lake, folder):
 def test_the_gate_finds_lost_and_repeated_endings(lake, folder, copies, counted):
     endings = DeltaTable(folder / "hop_endings")
     endings.update({"copies": f"copies * {copies}"}, predicate="disposition = 'waiting'")
-    found = miscounted_messages(read_counts(lake.tables)).collect()
+    found = miscounted_messages(lake.tables).collect()
     assert [row.counted for row in found] == counted

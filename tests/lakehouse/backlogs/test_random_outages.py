@@ -12,10 +12,8 @@ from support.reference.backlogs import Backlogs
 
 import clwl_spark as cw
 from clwl_spark.lakehouse.backlogs import messages
-from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.tables import TOPOLOGY_TABLES
-from clwl_spark.tables.timestamps import DAY
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -69,7 +67,7 @@ def assert_equal_to_reference(api, lake, captures, events):
         counted[x.progress, x.final_qmgr] += x.messages
     assert counted == Counter((x.progress, x.final_qmgr) for x in rows)
     assert counted.total() == len(right)
-    assert miscounted_messages(read_counts(lake, DAY)).collect() == []
+    assert miscounted_messages(lake).collect() == []
 
 
 def test_brief_runs_match_the_reference_day_by_day(spark, tmp_path):

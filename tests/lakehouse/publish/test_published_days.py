@@ -96,7 +96,7 @@ def test_the_next_writer_finishes_what_a_kill_has_left(spark, lake, folder, tmp_
 
     later = commits(folder)[before:]
     tables = [commit.parent.parent.name for commit in later]
-    for name in ("hops", "_clwl_path_counts", "_clwl_final_counts", "traffic", "host_shares"):
+    for name in ("hops", "outcomes", "_clwl_final_counts", "traffic", "host_shares"):
         killed = as_of(folder, later[tables.index(name)], tmp_path / name)
         opened = cw.lake(killed, spark=spark)
         # This writer does not resume a run, and must not publish a part of one.

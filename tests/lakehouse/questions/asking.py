@@ -10,7 +10,16 @@ from clwl_spark.lakehouse.questions.running import run_question
 from clwl_spark.lakehouse.questions.sql import Question, empty_table_sql
 from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.spark.frames import NamedFrames
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, ROUTE_CANDIDATES, RUNS, SNAPSHOTS, TABLES
+from clwl_spark.tables import (
+    HOPS,
+    MESSAGES,
+    OUTCOMES,
+    REJECTED_MESSAGES,
+    ROUTE_CANDIDATES,
+    RUNS,
+    SNAPSHOTS,
+    TABLES,
+)
 from clwl_spark.tables.account import STORED_COVERAGE
 from clwl_spark.tables.backlogs import HELD_MESSAGES, HELD_PATHS
 
@@ -37,10 +46,10 @@ def all_rows(named: NamedFrames, question: Question) -> list[dict[str, object]]:
 def required(table):
     """The table as others may write it: without the columns that are this package's own.
 
-    SQL names optional columns of nine tables, which the printed script adds if they are missing.
+    SQL names optional columns of these tables, which the printed script adds if they are missing.
     """
     named = (MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES, HELD_PATHS, ROUTE_CANDIDATES, RUNS, SNAPSHOTS)
-    named += (STORED_COVERAGE,)
+    named += (STORED_COVERAGE, REJECTED_MESSAGES)
     own = () if table in named else [x for x in table.columns if x.optional]
     return replace(table, columns=tuple(x for x in table.columns if x not in own))
 

@@ -12,7 +12,6 @@ from clwl_spark.lakehouse.questions.sql import (
     parse_question,
 )
 from clwl_spark.lakehouse.views.definitions import (
-    COUNTED,
     QuestionFileError,
     all_views,
     parse_sql_file,
@@ -20,9 +19,10 @@ from clwl_spark.lakehouse.views.definitions import (
     required_tables,
     required_views,
 )
+from clwl_spark.lakehouse.views.shown import SHOWN_TABLES
 from clwl_spark.mq.algorithm.rules import ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm
-from clwl_spark.tables import OUTCOMES, TABLES
+from clwl_spark.tables import TABLES
 
 VIEW = """\
 -- title: Puts
@@ -92,9 +92,8 @@ def test_views_come_after_those_that_they_use():
         seen.add(name)
     assert [x.name for x in required_views("SELECT * FROM rule_funnel")][-1] == "rule_funnel"
     assert {x.name for x in required_views("SELECT * FROM rule_funnel")} == {
-        "counted_choices",
-        "counted_hops",
-        "counted_outcomes",
+        "current_paths",
+        "predicted_hops",
         "hop_coverage",
         "ladder",
         "plan_traffic",
@@ -105,7 +104,11 @@ def test_views_come_after_those_that_they_use():
 def test_what_a_query_reads_is_found_where_it_reads_and_nowhere_else():
     sql = "SELECT messages, 'FROM queues' -- FROM runs\nfrom snapshots JOIN\n  topics ON true"
     assert required_tables(sql) == ["snapshots", "topics"]
-    assert required_tables("SELECT * FROM share_per_hour") == ["hop_endings", "hops", OUTCOMES.name]
+    assert required_tables("SELECT * FROM share_per_hour") == [
+        "final_counts",
+        "held_paths",
+        "paths",
+    ]
     assert required_views(sql) == []
 
 
@@ -122,7 +125,8 @@ def test_no_view_has_the_name_of_a_table():
 def test_a_view_has_the_columns_that_its_header_describes(empty, name):
     described = empty.table(name)
     assert described.columns == list(all_views()[name].columns)
-    assert {str(x) for x in described.types} <= TYPES | ({"BLOB"} if name in COUNTED else set())
+    of_tables = {"BLOB", "BIGINT[]"} if name in SHOWN_TABLES else set()
+    assert {str(x) for x in described.types} <= TYPES | of_tables
 
 
 @pytest.mark.parametrize("name", sorted(all_questions()))

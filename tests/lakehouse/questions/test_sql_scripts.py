@@ -75,10 +75,7 @@ def test_optional_columns_that_a_table_lacks_are_null(lake):
 
 def test_without_a_folder_the_tables_are_the_readers():
     script = question_script(find_question("deciding-rules"))
-    assert (
-        "-- It reads the tables held_paths, hop_endings, hops, outcomes, paths, route_candidates,"
-        in script
-    )
+    assert "-- It reads the tables final_counts, held_paths, paths, route_candidates," in script
     assert "delta" not in script
     assert duck().execute(script).fetchall() == []
 

@@ -6,8 +6,7 @@ import pytest
 
 import clwl_spark as cw
 from clwl_spark.cli import main
-from clwl_spark.lakehouse.questions.running import reads_hops
-from clwl_spark.lakehouse.questions.sql import all_questions
+from clwl_spark.lakehouse.questions.sql import all_questions, reads_hops
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 

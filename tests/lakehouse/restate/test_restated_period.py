@@ -48,7 +48,7 @@ def days_to_restate(lake, since=None):
 
 
 def assert_each_put_counts_once(lake):
-    stored = lake.table("path_counts").groupBy().sum("messages").first()[0]
+    stored = lake.table("final_counts").groupBy().sum("messages").first()[0]
     assert stored == lake.table("hops").where("hop = 1").count() == 4 * PUTS_A_DAY
 
 
@@ -123,7 +123,6 @@ def test_no_run_starts_if_a_table_forbids_deletes(lake, table):
 
 
 def test_counts_that_were_removed_are_derived_again(lake):
-    for table in ("paths", "path_counts"):
-        shutil.rmtree(lake.tables.path(table))
+    shutil.rmtree(lake.tables.path("final_counts"))
     lake.restate(since=day(3))
     assert_each_put_counts_once(lake)

@@ -338,12 +338,12 @@ def test_a_catalogs_views_have_the_same_rows(spark, tmp_path):
 @pytest.mark.parametrize("name", ["lake", "lake [2]*"])
 def test_a_script_fails_once_a_missing_table_has_appeared(tmp_path, name):
     (root := tmp_path / name).mkdir()
-    query = f"SELECT count(*) FROM ({_table_scan_sql(str(root), Ledger(), 'held_counts')})"  # noqa: S608
+    query = f"SELECT count(*) FROM ({_table_scan_sql(str(root), Ledger(), 'held_messages')})"  # noqa: S608
     with duckdb.connect() as database:
         assert database.execute(query).fetchall() == [(0,)]
-        create_in_folder(str(tmp_path / "new"), TABLES["held_counts"])
-        (tmp_path / "new").rename(root / "_clwl_held_counts")
-        with pytest.raises(duckdb.Error, match="held_counts"):
+        create_in_folder(str(tmp_path / "new"), TABLES["held_messages"])
+        (tmp_path / "new").rename(root / "_clwl_held_messages")
+        with pytest.raises(duckdb.Error, match="held_messages"):
             database.execute(query).fetchall()
 
 

@@ -10,7 +10,7 @@ from clwl_spark.lakehouse.store import lookups
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.spark.frames import frame_from_rows
 from clwl_spark.tables import PATHS
-from clwl_spark.tables.backlogs import HELD_COUNTS
+from clwl_spark.tables.backlogs import HELD_MESSAGES
 
 pytestmark = pytest.mark.core
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.core
 @pytest.fixture
 def lake(spark, tmp_path):
     lake = Lake(spark, str(tmp_path))
-    lake.create([PATHS, HELD_COUNTS])
+    lake.create([PATHS, HELD_MESSAGES])
     return lake
 
 
@@ -36,9 +36,9 @@ def test_only_the_files_with_an_id_in_either_column_are_returned(lake, monkeypat
     monkeypatch.setattr(lookups, "SMALL_ROWS", 0)
     columns = ("held_path_id", "predicted_path_id")
     for cells in ((1, None), (2, 1), (3, None)):
-        put_rows(lake, "held_counts", [dict(zip(columns, cells, strict=True))])
+        put_rows(lake, "held_messages", [dict(zip(columns, cells, strict=True))])
     waits = frame_from_rows(lake.spark, [(path,) for path in ids], "held_path_id bigint")
-    rows = lookups.read_referenced(lake, HELD_COUNTS, waits, *columns).collect()
+    rows = lookups.read_referenced(lake, HELD_MESSAGES, waits, *columns).collect()
     assert sorted(row.held_path_id for row in rows) == found
 
 

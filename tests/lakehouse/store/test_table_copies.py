@@ -149,10 +149,10 @@ def test_a_table_that_was_missing_is_seen_once_a_rival_has_created_it(governed, 
 
 def test_the_ledger_in_a_catalog_follows_a_rival(governed, rival):
     register(rival, "_clwl_ledger")
-    assert governed.greatest("count_marks", MARK_ID) == []
+    assert governed.greatest("gate_marks", MARK_ID) == []
     for number in (2, 1):
-        rival.append("count_marks", rival.arrow_rows("count_marks", [(number, "[]")]))
-        assert governed.greatest("count_marks", MARK_ID) == [{MARK_ID: 2, MARK: "[]"}]
+        rival.append("gate_marks", rival.arrow_rows("gate_marks", [(number, "[]")]))
+        assert governed.greatest("gate_marks", MARK_ID) == [{MARK_ID: 2, MARK: "[]"}]
 
 
 def test_the_first_read_of_a_version_takes_two_jobs(governed):

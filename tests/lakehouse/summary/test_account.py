@@ -156,13 +156,13 @@ def test_a_reader_who_may_not_read_a_table_gets_its_answer_with_a_doubt(lake, mo
 
 
 @pytest.mark.parametrize("is_hidden", [False, True])
-def test_a_reader_who_may_not_read_the_waits_gets_no_answer(lake, monkeypatch, capsys, is_hidden):
+def test_a_reader_who_may_not_read_the_traffic_gets_no_answer(lake, monkeypatch, capsys, is_hidden):
     exists = Lake.exists
 
     def exists_if_granted(self, table):
-        if table == "held_counts" and not is_hidden:
+        if table == "traffic" and not is_hidden:
             raise AnalysisException("permission denied")
-        return table != "held_counts" and exists(self, table)
+        return table != "traffic" and exists(self, table)
 
     monkeypatch.setattr(Lake, "exists", exists_if_granted)
     assert main(["ask", "arrivals", f"--lake={lake.tables.root}", "--json"]) > 1

@@ -166,9 +166,6 @@ def test_a_gate_that_can_match_nothing_does_not_pass(spark, tmp_path, monkeypatc
         "no-rejects": ("SELECT qmgr FROM rejected_messages", "PASSED"),
         **{x: (f"SELECT * FROM {x} LIMIT 0", "PASSED") for x in LAKE_VIEWS},  # noqa: S608
         **{name: (sql, "PASSED") for name, sql in ON_DELAYS.items()},
-        # These puts have neither applications nor lengths.
-        "counted_applications": ("SELECT * FROM counted_applications", "SKIPPED"),
-        "counted_lengths": ("SELECT * FROM counted_lengths", "SKIPPED"),
         "quarantined_periods": ("SELECT * FROM quarantined_periods", "SKIPPED"),
     }
     folder = write_gates(tmp_path / "gates", {x: y for x, (y, _) in cases.items()})

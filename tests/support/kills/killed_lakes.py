@@ -41,12 +41,9 @@ STEPS = (
 HOP_STEPS = ("hop_endings", "hops")
 RELEASE_STEPS = (
     "paths",
-    "path_counts",
-    "count_marks",
     "held_paths",
     "held_marks",
     "held_messages",
-    "held_counts",
 )
 COUNTED = ("batch_id", "status", "messages", "outcomes", "rejected", "out_of_order", "by_reason")
 
@@ -114,10 +111,9 @@ class Killed:
             assert found[name] == rows, (name, said)
 
     def check_releases(self, world: World) -> None:
-        """The copy also has that lake's counts and held messages."""
-        for name in ("path_counts", "held_messages", "held_counts"):
-            found, right = (x.in_memory(name) for x in (world.lake, self.released))
-            assert _rows(found) == _rows(right), name
+        """The copy also has that lake's held messages."""
+        found, right = (x.in_memory("held_messages") for x in (world.lake, self.released))
+        assert _rows(found) == _rows(right)
 
 
 def environment() -> dict[str, str]:

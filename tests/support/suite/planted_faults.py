@@ -28,7 +28,7 @@ LOG = COPY / "pytest.log"
 
 # The code of each area, and a pattern for the tests that are likeliest to detect its faults.
 AREAS = {
-    "lakehouse/counts/*.py": "path_counts|restated_period",
+    "lakehouse/counts/*.py": "final_counts|held_counts|restated_period",
     "lakehouse/backlogs/*.py": "backlogs/",
     "lakehouse/load/linking/*.py": "linking",
     "lakehouse/events/*.py": "timeline|event",

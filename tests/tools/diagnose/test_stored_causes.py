@@ -12,7 +12,6 @@ from support.estates.post_office import (
 )
 
 import clwl_spark as cw
-from clwl_spark.lakehouse.counts.writing import refresh_counts
 from clwl_spark.lakehouse.route.run import RouteOptions, route
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
@@ -80,7 +79,6 @@ def routed(spark, tmp_path_factory):
     lake = loaded_lake(spark, tmp_path_factory.mktemp("faults"), PLANTED.values())
     # The snapshots are separate cases. `lake.route` would end one's waits under the next.
     route(lake.tables, RouteOptions(hops=4))
-    refresh_counts(lake.tables)
     return lake, stored_harm(lake)
 
 

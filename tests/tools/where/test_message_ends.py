@@ -8,7 +8,6 @@ from support.estates.post_office import SENDER, depth, sender, texts, write
 from support.lakes import served_lakes
 
 import clwl_spark as cw
-from clwl_spark.lakehouse.counts.writing import refresh_counts
 from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.route.run import RouteOptions, route
 
@@ -79,7 +78,6 @@ def lake(spark, tmp_path_factory):
     lake.load(folder / "puts.csv", keep_columns=["name"])
     # The snapshots are separate cases. `lake.route` would end one's waits under the next.
     route(lake.tables, RouteOptions(hops=8))
-    refresh_counts(lake.tables)
     (folder / "strict.yml").write_text(FAILING_GATE)
     # So would any other command that writes, when it publishes.
     with patch("clwl_spark.lakehouse.publish.publishing.refresh_endings"):

@@ -14,6 +14,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.backlogs.channels import Crossings
 from clwl_spark.lakehouse.backlogs.corrections.model import BETWEEN_FIELDS, BETWEEN_PUTS, MAX_SKEW
+from clwl_spark.lakehouse.counts.held import all_held_counts
 from clwl_spark.lakehouse.counts.recount import bucket_start
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
@@ -23,7 +24,7 @@ from clwl_spark.tables import HOPS, SIGHTINGS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     DOWN_SINCE,
-    HELD_COUNTS,
+    HELD_MESSAGES,
     HELD_PATH_ID,
     HELD_PATHS,
     LEFT_AT,
@@ -67,8 +68,7 @@ def first_crossed_put(lake: Lake, since: int) -> int | None:
     Results from that put on have to be decided again. The crossings from `since` on count as new.
     The result is None if they fall into no stored wait.
     """
-    counts = lake.read_or_empty(HELD_COUNTS.name)
-    crossings = None if is_known_empty(counts) else _crossings(lake, since)
+    crossings = _crossings(lake, since) if lake.count(HELD_MESSAGES.name) else None
     if crossings is None:
         return None
     periods = crossings.groupBy(*_LINK).agg(
@@ -78,7 +78,7 @@ def first_crossed_put(lake: Lake, since: int) -> int | None:
     # A wait can end early if the link's crossings overlap the time from _SINCE to its predicted
     # end.
     waits = waits.where((F.col("last") >= F.col(_SINCE)) & _ends_wait(F.col("first")))
-    puts = counts.join(waits, HELD_PATH_ID, "left_semi")
+    puts = all_held_counts(lake).join(waits, HELD_PATH_ID, "left_semi")
     (row,) = puts.agg(F.min(F.unix_micros(FIRST_PUT))).collect()
     first_put: int | None = row[0]
     return first_put

@@ -54,7 +54,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOPS, PATH_COUNTS, QUEUE_MANAGERS
+from clwl_spark.tables import HOPS, OUTCOMES, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     EVIDENCE,
@@ -72,7 +72,7 @@ from clwl_spark.tables.backlogs import (
     Evidence,
     Part,
 )
-from clwl_spark.tables.counts import BUCKET, PATH_ID, STEP
+from clwl_spark.tables.counts import PATH_ID, STEP
 from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HOP
 from clwl_spark.tables.timestamps import DAY, MINUTE
 
@@ -227,7 +227,7 @@ def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFr
     """
     # Calculate the signature, a hash of all its hops, for each path that has messages in these
     # times.
-    used = lake.read_times(PATH_COUNTS.name, times.rounded(BUCKET)).select(PATH_ID).distinct()
+    used = lake.read_times(OUTCOMES.name, times).select(PATH_ID).distinct()
     steps = used.join(frame_from_arrow(lake.spark, paths).distinct(), PATH_ID)
     signatures = steps.groupBy(PATH_ID).agg(_signature(F.col(c.PLAN_ID)))
     by_signature = signatures.groupBy(_SIGNATURE).agg(

@@ -7,7 +7,6 @@ shows how the message ends. `counts` selects the routed messages of a period.
 
 from collections import Counter
 from dataclasses import dataclass, field
-from datetime import tzinfo
 from typing import Final
 
 from pyspark.sql import DataFrame
@@ -16,25 +15,20 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, stored_ending
 from clwl_spark.lakehouse.counts.reading import Counts
-from clwl_spark.lakehouse.counts.recount import put_key, single_counts
+from clwl_spark.lakehouse.counts.recount import put_key
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty
 from clwl_spark.tables import HOP_ENDINGS, HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
-    COUNT_KEY,
     EVIDENCE,
-    HELD_PATH_ID,
     MISMATCH,
-    PREDICTED_PATH_ID,
-    RECORDED_COUNTS,
     RECORDED_RESULTS,
     SHOWS_END,
     Evidence,
     Mismatch,
 )
-from clwl_spark.tables.counts import FIRST_PUT, PATH_ID
 from clwl_spark.tables.hops import ENDING_ID
 
 _EXPLANATIONS: Final = {
@@ -110,20 +104,6 @@ def read_trust(counts: Counts, dispositions: DispositionCounts) -> Trust:
     total = round(sum(dispositions.totals.values()))
     predicted = max(total - confirmed - mismatches.total(), 0)
     return Trust(confirmed, predicted, mismatches)
-
-
-def count_evidence(results: DataFrame, zone: tzinfo) -> DataFrame:
-    """Sum the decided messages to rows of `recorded_counts`."""
-    decided = results.where(F.col(EVIDENCE) != Evidence.PREDICTED.value)
-    # Count each message on its real path. HELD_PATH_ID is null if it keeps the predicted one.
-    decided = decided.withColumn(PATH_ID, F.coalesce(HELD_PATH_ID, PREDICTED_PATH_ID))
-    totals = (
-        F.count(F.when(F.col(EVIDENCE) == kind.value, 1)).alias(kind.value)
-        for kind in (Evidence.CONFIRMED, Evidence.CORRECTED)
-    )
-    # Each message becomes a row of counts for its ten-minute bucket, and those rows are summed.
-    rows = single_counts(decided, [*COUNT_KEY, FIRST_PUT, EVIDENCE], zone).groupBy(*COUNT_KEY)
-    return rows.agg(F.min(FIRST_PUT).alias(FIRST_PUT), *totals).select(*RECORDED_COUNTS.names)
 
 
 def undecided_hops(counts: Counts) -> DataFrame:

@@ -12,7 +12,6 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.held import count_held
 from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, rewrite
 from clwl_spark.lakehouse.route.commit import write_endings
@@ -20,7 +19,6 @@ from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
-from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.routing.links.hops import ending_rows
 from clwl_spark.routing.links.legs import LegEnding
@@ -29,7 +27,7 @@ from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
 from clwl_spark.tables import HELD_TABLES, HOP_ENDINGS, HOPS, OUTCOMES, Table
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_COUNTS, HELD_MARKS, HELD_MESSAGES, RECORDED_RESULTS
+from clwl_spark.tables.backlogs import HELD_MARKS, HELD_MESSAGES, RECORDED_RESULTS
 from clwl_spark.tables.hops import DISPOSITION, ENDING_ID, ENDS, FINAL, FIRST_PLAN_ID, HAPPENS, HOP
 from clwl_spark.tables.timestamps import DAY
 
@@ -107,12 +105,6 @@ def complete_held_messages(upgrade: Upgrade) -> None:
             rows = _with_nulls_filled(rows, stored, {c.RUN_ID: F.col(_ITS_RUN)})
             with _keeping_waits(lake, table):
                 rewrite(lake, table, rows, times)
-
-    # Counts without a run cannot be subtracted from `path_counts`, so their messages count twice.
-    for times in _periods(lake.read(HELD_COUNTS.name).where(F.isnull(c.RUN_ID))):
-        counts = count_held(lake.read_times(HELD_MESSAGES.name, times), lake_zone(lake))
-        with _keeping_waits(lake, HELD_COUNTS):
-            lake.replace_times(HELD_COUNTS.name, counts.select(*HELD_COUNTS.names), times)
 
 
 @contextmanager

@@ -14,7 +14,6 @@ from typing import Any, Final
 import pyarrow as pa
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.writing import COUNT_TABLES
 from clwl_spark.lakehouse.migrations.format_11.hop_progress import followed_earlier
 from clwl_spark.lakehouse.migrations.format_11.old_tables import (
     HOP_STATES,
@@ -45,7 +44,7 @@ from clwl_spark.mq.vocabulary import Algorithm, NullOpenId
 from clwl_spark.routing.options import route_options
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.tables import HOPS, OUTCOMES, ROUTER_MEMORY, RUNS
+from clwl_spark.tables import HOPS, OUTCOMES, PATHS, ROUTER_MEMORY, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import CUT_OFF, ENDS
 from clwl_spark.tables.runs import (
@@ -146,7 +145,7 @@ def finish_killed_batch(upgrade: Upgrade) -> None:
         if since < LAST:
             record_stale(lake, [since], "an earlier release began a batch under other rules")
     if last[HOP_LIMIT]:
-        lake.create([HOPS, *COUNT_TABLES])  # Format 6 had no counts.
+        lake.create([HOPS, PATHS])  # Format 6 had no paths.
     resume_killed_run(lake, with_last_run_settings(lake, route_options(upgrade.context.settings)))
     upgrade.note(f"Finished batch {last[BATCH]}, whose run had been killed.")
 

@@ -22,7 +22,11 @@ from clwl_spark.tables.published import DAY_TABLES
 _NEW_TABLES: Final = (*DAY_TABLES, FINDINGS, VERDICTS)
 _REPLACED_VIEWS: Final = ("host_shares", "host_load", "traffic")
 """In the order in which they are dropped, because `host_load` reads `traffic`."""
-_OLD_VIEWS: Final = ("choice_intervals", "choice_paths", "channel_turns", "uncounted_outcomes")
+_OLD_VIEWS: Final = (
+    *("choice_intervals", "choice_paths", "channel_turns", "uncounted_outcomes", "held_sends"),
+    *("plan_hosts", "counted_applications", "counted_choices", "counted_endings", "current_counts"),
+    *("counted_current", "counted_held", "counted_hops", "counted_lengths", "counted_outcomes"),
+)
 _CATALOG_ERRORS: Final = (PySparkException, Py4JJavaError, ClwlError)
 
 

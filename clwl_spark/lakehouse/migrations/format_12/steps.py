@@ -4,7 +4,13 @@ from typing import Final
 
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
 from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
-from clwl_spark.lakehouse.migrations.format_12 import intent, old_findings, published, sources
+from clwl_spark.lakehouse.migrations.format_12 import (
+    intent,
+    old_counts,
+    old_findings,
+    published,
+    sources,
+)
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 
@@ -23,6 +29,7 @@ STEPS: Final = (
     sources.count_senders,
     intent.carry_over,
     old_findings.recover_gate_findings,
+    old_counts.retire_tables,
     published.publish_old_days,
     published.replace_views,
 )

@@ -20,14 +20,10 @@ WITH counted AS (
   WHERE is_harm AND TRUE /* object: object_name */
   GROUP BY cause, cause_object, cause_qmgr
 ),
-first_puts AS (SELECT path_id FROM current_paths WHERE step = 1 AND TRUE /* object: object_name */),
 affected AS (
-  SELECT e.cause, e.cause_object, e.cause_qmgr, a.application, sum(a.messages) AS messages
-  FROM counted_applications AS a
-  JOIN first_puts AS p ON p.path_id = a.path_id
-  JOIN current_paths AS h ON h.path_id = a.path_id
-  JOIN hop_endings AS e ON e.ending_id = h.ending_id
-  WHERE {is_harm} AND {is_final}
+  SELECT cause, cause_object, cause_qmgr, application, sum(messages) AS messages
+  FROM traffic
+  WHERE is_harm AND application IS NOT NULL AND TRUE /* object: object_name */
   GROUP BY 1, 2, 3, 4
 ),
 ranked AS (

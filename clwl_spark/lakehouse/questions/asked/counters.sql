@@ -5,10 +5,10 @@
 --   gone unused. messages counts the period's messages for which the channel was chosen. After
 --   `clwl route --hops`, both include the messages that a gateway forwards.
 WITH carried AS (
-  SELECT qmgr, dest_qmgr, channel, {count} AS messages
-  FROM counted_choices
-  WHERE reason = 0
-  GROUP BY qmgr, dest_qmgr, channel
+  SELECT at_qmgr AS qmgr, dest_qmgr, channel, {count} AS messages
+  FROM predicted_hops
+  WHERE is_choice AND reason = 0
+  GROUP BY at_qmgr, dest_qmgr, channel
 )
 SELECT
   b.qmgr,

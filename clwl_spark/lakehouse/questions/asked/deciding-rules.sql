@@ -16,10 +16,10 @@ WITH plans AS (
   UNION ALL
   -- A later hop records its rule, so it counts even if its plan is not available.
   SELECT h.plan_id, {count} AS messages, max(l.place) AS place
-  FROM counted_hops AS h
+  FROM predicted_hops AS h
   LEFT JOIN route_plans AS p ON p.plan_id = h.plan_id
   LEFT JOIN ladder AS l ON l.rule_name = h.deciding_rule
-  WHERE h.hop > 1 AND p.plan_id IS NULL AND h.bound IS NOT NULL
+  WHERE h.hop > 1 AND h.is_choice AND p.plan_id IS NULL AND h.bound IS NOT NULL
   GROUP BY h.plan_id
   HAVING count(h.channel) > 0
 ),

@@ -6,13 +6,9 @@
 --   queues that nothing was put to.
 WITH received AS (
   SELECT object_type, object_name, object_qmgr, dest_qmgr, {count} AS messages
-  FROM (
-    SELECT object_type, object_name, object_qmgr, dest_qmgr, messages
-    FROM counted_choices
-    WHERE final_reason = 0 AND (is_sent OR dest_qmgr = qmgr)
-    UNION ALL
-    SELECT object_type, object_name, object_qmgr, dest_qmgr, messages FROM held_sends WHERE is_sent
-  ) AS sent
+  FROM current_paths AS p
+  JOIN final_counts AS n ON n.path_id = p.path_id
+  WHERE is_choice AND reason = 0 AND (is_sent OR (is_local AND coalesce(disposition, '') NOT IN {stopped}))
   GROUP BY object_type, object_name, object_qmgr, dest_qmgr
 )
 SELECT

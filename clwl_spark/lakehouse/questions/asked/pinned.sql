@@ -17,11 +17,9 @@ bindings AS (
   GROUP BY qmgr, object_type, object_name, object_qmgr, hop
 ),
 holders AS (
-  SELECT coalesce(p.at_qmgr, p.qmgr) AS qmgr, p.object_name, p.object_qmgr,
-    greatest(p.hop, 1) AS hop, a.application, sum(a.messages) AS messages
-  FROM counted_applications AS a
-  JOIN current_paths AS p ON p.path_id = a.path_id
-  WHERE p.bound
+  SELECT at_qmgr AS qmgr, object_name, object_qmgr, hop, application, sum(messages) AS messages
+  FROM predicted_hops
+  WHERE bound AND application IS NOT NULL
   GROUP BY 1, 2, 3, 4, 5
 ),
 ranked AS (

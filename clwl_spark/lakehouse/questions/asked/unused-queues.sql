@@ -24,12 +24,8 @@ hosted AS (
 routed AS (
   -- Exclude topics, which can have the same name as a queue.
   SELECT DISTINCT object_name, dest_object
-  FROM counted_outcomes
-  WHERE reason = 0 AND coalesce(object_type, 'QUEUE') = 'QUEUE'
-  UNION
-  SELECT DISTINCT object_name, dest_object
-  FROM counted_hops
-  WHERE hop > 1 AND reason = 0 AND object_type = 'QUEUE'
+  FROM predicted_hops
+  WHERE reason = 0 AND object_type = 'QUEUE'
 ),
 used AS (
   SELECT object_name AS queue FROM routed
@@ -37,7 +33,7 @@ used AS (
   SELECT dest_object AS queue FROM routed
   UNION
   -- No hop names the queue of a subscription, or a dead-letter queue.
-  SELECT final_queue AS queue FROM counted_endings
+  SELECT final_queue AS queue FROM traffic
 )
 SELECT h.queue, h.cluster, h.hosts, h.put_disabled, w.whole_paths
 FROM hosted AS h

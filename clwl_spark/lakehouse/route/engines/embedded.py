@@ -28,7 +28,6 @@ from pyarrow.dataset import Dataset, dataset
 from pyspark.sql import DataFrame
 
 from clwl_spark.errors import EngineError, LakeStateError, LostMessagesError
-from clwl_spark.lakehouse.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.lakehouse.route.commit import (
     Results,
     commit_batch,
@@ -251,10 +250,6 @@ class EmbeddedResult:
     def statistics(self) -> Sequence[str]:
         """The counts of each routed block, as JSON."""
         return self.routed.statistics
-
-    def counted(self, counter: PathCounter) -> pa.Table:
-        """Count the batch's messages by the path that they took."""
-        return pa.Table.from_batches(counter.count(self._read_blocks()), COUNTED_SCHEMA)
 
     def _read_blocks(self) -> Iterator[pa.RecordBatch]:
         return map(BytesFile.as_row, chain.from_iterable(self.routed.blocks.values()))

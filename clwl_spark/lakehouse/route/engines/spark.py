@@ -27,7 +27,6 @@ from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import ClwlError, LakeStateError
-from clwl_spark.lakehouse.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.lakehouse.route.commit import (
     Results,
     summarize_blocks,
@@ -124,8 +123,6 @@ PLANNING_ATTEMPTS: Final = 5
 _STATE_KINDS: Final = (KIND_SAVED, KIND_HISTORY, KIND_STATE)
 _BRIEF_BYTES: Final = 2**16
 """State blocks up to this size come to the driver with the counts, which saves a job each."""
-_COLLECTED_COUNTS: Final = 200_000
-"""The counts of up to this many messages are combined on the driver, which saves several jobs."""
 _FACTS_SCHEMA: Final = f"{c.QMGR} string, {FACTS} string"
 _SIZE: Final = "size"
 _PARTITIONS: Final = "spark.sql.shuffle.partitions"
@@ -642,13 +639,6 @@ class _SparkResult:
     def walk(self) -> WalkPlan | None:
         """The plan of the batch's later hops; None if only first hops were routed."""
         return self.batch.walk
-
-    def counted(self, counter: PathCounter) -> DataFrame | pa.Table:
-        """Count the batch's messages by the path that they took; on the driver if they are few."""
-        counts = self.routed.mapInArrow(counter.count, from_arrow_schema(COUNTED_SCHEMA))
-        if self.counts.outcomes > _COLLECTED_COUNTS:
-            return counts
-        return to_arrow(counts).cast(COUNTED_SCHEMA)
 
     def results(self, table: str, *, missing_only: bool) -> Results:
         """Return the outcomes or hops, as uncommitted files if the table can take those.

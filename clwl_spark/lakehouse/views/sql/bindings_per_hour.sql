@@ -14,25 +14,15 @@
 -- column choices: Routed messages that are not bound
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
-WITH counted AS (
-  SELECT
-    qmgr,
-    object_type,
-    object_name,
-    object_qmgr,
-    date_trunc('HOUR', put_time) AS hour,
-    {count} AS messages,
-    {count bound} AS bound,
-    {count bound} / CAST({count} AS DOUBLE) AS bound_share,
-    {count out_of_order} AS out_of_order,
-    {count out_of_order} / CAST({count} AS DOUBLE) AS out_of_order_share,
-    {count reason = 0} AS routed,
-    {count reason = 0 AND NOT bound} AS choices,
-    hop
-  FROM counted_choices
-  GROUP BY qmgr, object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop
-),
-hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
-SELECT c.*, h.whole_paths
-FROM counted AS c
-LEFT JOIN hours AS h ON h.hour = c.hour
+SELECT
+  at_qmgr AS qmgr, object_type, object_name, object_qmgr, p.hour, {count} AS messages,
+  {count bound} AS bound, {count bound} / CAST({count} AS DOUBLE) AS bound_share,
+  {count out_of_order} AS out_of_order,
+  {count out_of_order} / CAST({count} AS DOUBLE) AS out_of_order_share,
+  {count reason = 0} AS routed, {count reason = 0 AND NOT coalesce(bound, false)} AS choices,
+  hop, h.whole_paths
+FROM predicted_hops AS p
+JOIN (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour) AS h
+  ON h.hour = p.hour
+WHERE is_choice
+GROUP BY at_qmgr, object_type, object_name, object_qmgr, p.hour, hop, h.whole_paths

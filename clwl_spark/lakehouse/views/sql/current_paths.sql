@@ -1,11 +1,8 @@
--- title: Internal: the paths that current_counts refers to
--- row: one step of a path that some messages take
+-- title: Internal: the hops of the paths that final_counts refers to
+-- row: one hop of a path. A path that was not followed has only the first
 -- column path_id: As in paths
--- column step: As in paths
 -- column snapshot_id: As in paths
 -- column qmgr: As in paths
--- column hop: As in paths
--- column at_qmgr: As in paths
 -- column via: As in paths
 -- column object_type: As in paths
 -- column object_name: As in paths
@@ -20,28 +17,41 @@
 -- column bound: As in paths
 -- column deciding_rule: As in paths
 -- column disposition: As in paths
--- column final_qmgr: As in paths
 -- column reader_state: As in paths
 -- column ends: As in paths
 -- column ending_id: As in paths
--- column happens: As in paths
--- column delayed_until: As in held_paths
--- column wait_cause: As in held_paths
--- column wait_qmgr: As in held_paths
--- column wait_object: As in held_paths
--- column is_rerouted: True if the route was chosen after a wait, or corrected by MQ's records
-SELECT DISTINCT
-  path_id, step, snapshot_id, qmgr, hop, at_qmgr, via, object_type, object_name, object_qmgr,
-  plan_id, reason, dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule,
-  disposition, final_qmgr, reader_state, ends, ending_id, happens,
-  CAST(NULL AS TIMESTAMP) AS delayed_until, CAST(NULL AS STRING) AS wait_cause,
-  CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object, false AS is_rerouted
-FROM paths
-UNION ALL
+-- column hop: Hop number; 1 = the application's put
+-- column at_qmgr: Queue manager of this hop
+-- column happens: As in paths; null = the path was not followed
+-- column is_choice: True if at_qmgr chooses a route or fails the put. A final delivery to a local
+--   queue is no choice, because the hop before it already names that destination
+-- column is_sent: True if the message leaves at_qmgr over a channel, and does not wait or fail there
+-- column is_open: True if the later hops are missing
 SELECT
-  held_path_id, step, snapshot_id, qmgr, hop, at_qmgr, via, object_type, object_name, object_qmgr,
-  plan_id, reason, dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule,
-  disposition, final_qmgr, reader_state, ends, CASE WHEN part <> 'WAIT' THEN ending_id END,
-  part = 'HOP', delayed_until, wait_cause, wait_qmgr, wait_object,
-  reached_at IS NOT NULL OR coalesce(route_source, '') = 'recorded'
-FROM held_paths
+  path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
+  dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
+  reader_state, ends, ending_id, greatest(hop, 1) AS hop, coalesce(at_qmgr, qmgr) AS at_qmgr,
+  happens,
+  -- A gateway that balances between its own instance and others keeps its local share.
+  coalesce(happens, true)
+    AND (hop <= 1 OR max(reason <> 0 OR NOT is_local) OVER (PARTITION BY plan_id)) AS is_choice,
+  reason = 0 AND NOT is_local
+    AND NOT coalesce(final_qmgr = at_qmgr AND disposition IN {stopped}, false) AS is_sent,
+  CASE
+    WHEN ends IS NULL THEN hop = max(hop) OVER (PARTITION BY path_id)
+    ELSE ends IN ('NOT_FOLLOWED', 'MORE_HOPS', 'LOOP') AND reason = 0
+      AND coalesce(disposition, '') <> 'looping'
+  END AS is_open
+FROM (
+  SELECT
+    path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
+    dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
+    reader_state, ends, ending_id, hop, at_qmgr, happens, final_qmgr
+  FROM paths WHERE hop > 0 OR ends = 'NOT_FOLLOWED'
+  UNION ALL
+  SELECT
+    held_path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
+    dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
+    reader_state, ends, ending_id, hop, at_qmgr, part = 'HOP', final_qmgr
+  FROM held_paths WHERE part <> 'WAIT'
+) AS steps

@@ -30,10 +30,10 @@
 -- column last_put: Latest put_time
 -- column application: Application that put the messages; null = unknown
 SELECT
-  n.put_date, n.put_time, p.snapshot_id, n.run_id, n.path_id,
-  p.qmgr, p.hop, p.at_qmgr, p.via, p.object_type, p.object_name, p.object_qmgr, p.plan_id,
-  p.reason, p.dest_qmgr, p.dest_object, p.channel, p.xmitq, p.is_local, p.bound, p.deciding_rule,
-  p.disposition, p.reader_state,
+  n.put_date, n.put_time, p.snapshot_id, n.run_id, n.path_id, p.qmgr, p.hop, p.at_qmgr, p.via,
+  p.object_type,
+  p.object_name, p.object_qmgr, p.plan_id, p.reason, p.dest_qmgr, p.dest_object, p.channel, p.xmitq,
+  p.is_local, p.bound, p.deciding_rule, p.disposition, p.reader_state,
   n.messages, n.bytes, n.first_put, n.last_put, n.application
 FROM (SELECT * FROM current_paths WHERE happens) AS p
-JOIN current_counts AS n ON n.path_id = p.path_id
+JOIN final_counts AS n ON n.path_id = p.path_id

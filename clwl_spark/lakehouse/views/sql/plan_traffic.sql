@@ -1,5 +1,5 @@
--- title: Plans and their message counts. `clwl ask` and `lake.view` add the plans of later hops
---   that route_plans lacks
+-- title: Plans and their message counts. The messages of a class of names, such as AMQ.*,
+--   count under the plan of that class
 -- row: a plan (route_plans): a distinct request in a snapshot
 -- column plan_id: Plan ID
 -- column snapshot_id: Snapshot that the plan applies to
@@ -20,50 +20,22 @@
 -- column whole_paths: False if later hops of that snapshot, or their plans, are missing
 WITH counted AS (
   SELECT
-    plan_id,
-    min(snapshot_id) AS snapshot_id,
-    {count} AS messages,
-    {count reason = 0} AS routed,
-    {count reason <> 0} AS failed,
-    {count bound} AS bound,
-    min(put_time) AS first_put,
-    max(last_put) AS last_put
-  FROM counted_choices
-  GROUP BY plan_id
+    plan_id, min(snapshot_id) AS snapshot_id, {count} AS messages, {count reason = 0} AS routed,
+    {count bound} AS bound, min(first_put) AS first_put, max(last_put) AS last_put
+  FROM predicted_hops WHERE is_choice GROUP BY plan_id
 ),
-joined AS (
-  SELECT
-    p.*, t.messages, t.routed, t.failed, t.bound, t.first_put, t.last_put,
-    min(p.plan_id IS NOT NULL)
-      OVER (PARTITION BY coalesce(p.snapshot_id, t.snapshot_id)) AS has_all_plans
-  FROM (
-    SELECT plan_id, snapshot_id, qmgr, object_type, object_name, object_qmgr, via, kind,
-      resolved_object, choices
-    FROM route_plans
-  ) AS p
-  FULL JOIN counted AS t ON t.plan_id = p.plan_id
-),
-followed AS (
-  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
+incomplete AS (
+  SELECT snapshot_id FROM hop_coverage WHERE NOT whole_paths
+  UNION
+  SELECT t.snapshot_id FROM counted AS t LEFT JOIN route_plans AS p ON p.plan_id = t.plan_id
+  WHERE p.plan_id IS NULL
 )
 SELECT
-  p.plan_id,
-  p.snapshot_id,
-  p.qmgr,
-  p.object_type,
-  p.object_name,
-  p.object_qmgr,
-  p.via,
-  p.kind,
-  p.resolved_object,
-  coalesce(p.choices, 1) AS choices,
-  coalesce(p.messages, 0) AS messages,
-  coalesce(p.routed, 0) AS routed,
-  coalesce(p.failed, 0) AS failed,
-  coalesce(p.bound, 0) AS bound,
-  p.first_put,
-  p.last_put,
-  p.has_all_plans AND coalesce(f.whole_paths, true) AS whole_paths
-FROM joined AS p
-LEFT JOIN followed AS f ON f.snapshot_id = p.snapshot_id
-WHERE p.plan_id IS NOT NULL
+  p.plan_id, p.snapshot_id, p.qmgr, p.object_type, p.object_name, p.object_qmgr, p.via, p.kind,
+  p.resolved_object, coalesce(p.choices, 1) AS choices, coalesce(t.messages, 0) AS messages,
+  coalesce(t.routed, 0) AS routed,
+  coalesce(t.messages - t.routed, 0) AS failed, coalesce(t.bound, 0) AS bound, t.first_put,
+  t.last_put, i.snapshot_id IS NULL AS whole_paths
+FROM route_plans AS p
+LEFT JOIN counted AS t ON t.plan_id = p.plan_id
+LEFT JOIN incomplete AS i ON i.snapshot_id = p.snapshot_id

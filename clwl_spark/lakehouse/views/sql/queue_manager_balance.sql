@@ -20,74 +20,44 @@
 -- column whole_paths: False if any later hops, or their plans, are missing (plan_traffic)
 WITH counted AS (
   SELECT plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound, {count} AS messages
-  FROM counted_choices
-  WHERE reason = 0
-  GROUP BY plan_id, object_type, object_name, object_qmgr, hop, dest_qmgr, bound
-),
-chosen AS (
-  SELECT o.object_type, o.object_name, o.object_qmgr, o.hop, r.dest_qmgr, 0 AS messages,
-    o.messages * r.ideal_share AS ideal_messages
-  FROM counted AS o
-  JOIN plan_routes AS r ON r.plan_id = o.plan_id
-),
-went AS (
-  SELECT object_type, object_name, object_qmgr, hop, dest_qmgr, messages, 0e0 AS ideal_messages
-  FROM counted AS o
-  LEFT JOIN (SELECT DISTINCT plan_id FROM plan_routes) AS r ON r.plan_id = o.plan_id
-  -- A bound message keeps its route even if its own plan has none.
-  WHERE (bound AND hop = 1) OR r.plan_id IS NOT NULL
+  FROM predicted_hops WHERE is_choice AND reason = 0 GROUP BY 1, 2, 3, 4, 5, 6, 7
 ),
 summed AS (
-  SELECT
-    object_type,
-    object_name,
-    object_qmgr,
-    hop,
-    dest_qmgr,
-    CAST(sum(messages) AS BIGINT) AS messages,
-    sum(ideal_messages) AS ideal_messages
-  FROM (SELECT * FROM chosen UNION ALL SELECT * FROM went) AS both_sides
-  GROUP BY object_type, object_name, object_qmgr, hop, dest_qmgr
+  SELECT object_type, object_name, object_qmgr, hop, dest_qmgr, {count} AS messages,
+    sum(ideal) AS ideal
+  FROM (
+    SELECT object_type, object_name, object_qmgr, hop, r.dest_qmgr, 0 AS messages,
+      o.messages * r.ideal_share AS ideal
+    FROM counted AS o JOIN plan_routes AS r ON r.plan_id = o.plan_id
+    UNION ALL
+    SELECT object_type, object_name, object_qmgr, hop, dest_qmgr, messages, 0e0
+    FROM counted AS o LEFT JOIN (SELECT DISTINCT plan_id FROM plan_routes) AS r
+      ON r.plan_id = o.plan_id
+    -- A bound message keeps its route even if its own plan has none.
+    WHERE (bound AND hop = 1) OR r.plan_id IS NOT NULL
+  ) AS both_sides
+  GROUP BY 1, 2, 3, 4, 5
 ),
 compared AS (
   SELECT
-    object_type,
-    object_name,
-    object_qmgr,
-    hop,
-    dest_qmgr,
-    messages,
+    *, CAST(sum(messages) OVER one_object AS BIGINT) AS object_messages,
     -- Spread the messages of plans without a route in the same proportions as the rest.
-    ideal_messages * sum(messages) OVER one_object
-      / nullif(sum(ideal_messages) OVER one_object, 0e0)
-      AS ideal_messages,
-    CAST(
-      sum(messages) OVER one_object AS BIGINT
-    ) AS object_messages,
-    count(*) OVER one_object AS destinations,
-    max(messages) OVER one_object AS greatest,
+    ideal * sum(messages) OVER one_object
+      / nullif(sum(ideal) OVER one_object, 0e0) AS ideal_messages,
+    count(*) OVER one_object AS destinations, max(messages) OVER one_object AS greatest,
     min(messages) OVER one_object AS least
   FROM summed
   WINDOW one_object AS (PARTITION BY object_type, object_name, object_qmgr, hop)
 )
 SELECT
-  object_type,
-  object_name,
-  object_qmgr,
-  dest_qmgr,
-  messages,
+  object_type, object_name, object_qmgr, dest_qmgr, messages,
   messages / CAST(object_messages AS DOUBLE) AS share,
-  ideal_messages,
-  ideal_messages / object_messages AS ideal_share,
+  ideal_messages, ideal_messages / object_messages AS ideal_share,
   messages / nullif(ideal_messages, 0e0) AS ratio,
-  object_messages,
-  destinations,
-  greatest,
-  least,
+  object_messages, destinations, greatest, least,
   greatest / CAST(nullif(least, 0) AS DOUBLE) AS greatest_to_least,
   max(abs(messages - ideal_messages) / object_messages)
     OVER (PARTITION BY object_type, object_name, object_qmgr, hop) AS largest_deviation,
-  hop,
-  w.whole_paths
+  hop, w.whole_paths
 FROM compared
 CROSS JOIN (SELECT coalesce(bool_and(whole_paths), true) AS whole_paths FROM plan_traffic) AS w

@@ -19,43 +19,23 @@
 -- column whole_paths: As in plan_traffic
 WITH by_rule AS (
   SELECT
-    c.plan_id,
-    coalesce(l.place, 99) AS place,
-    c.eliminated_by AS rule,
+    c.plan_id, coalesce(l.place, 99) AS place, c.eliminated_by AS rule,
     coalesce(l.rule_name, 'routes') AS rule_name,
-    count(*) AS rows_here
-  FROM route_candidates AS c
-  LEFT JOIN ladder AS l ON l.rule = c.eliminated_by
-  GROUP BY c.plan_id, coalesce(l.place, 99), c.eliminated_by, coalesce(l.rule_name, 'routes')
+    count(*) AS rows_here, count(c.eliminated_by) AS eliminated
+  FROM route_candidates AS c LEFT JOIN ladder AS l ON l.rule = c.eliminated_by
+  GROUP BY 1, 2, 3, 4
 ),
 falling AS (
   SELECT
-    plan_id,
-    place,
-    rule,
-    rule_name,
-    CASE WHEN rule IS NULL THEN 0 ELSE rows_here END AS eliminated,
-    CAST(sum(rows_here) OVER (PARTITION BY plan_id ORDER BY place DESC) AS BIGINT) AS candidates,
-    max(CASE WHEN rule NOT IN (0, 1, 2) THEN place END) OVER (PARTITION BY plan_id)
-      AS deciding_place
+    *, CAST(sum(rows_here) OVER (PARTITION BY plan_id ORDER BY place DESC) AS BIGINT) AS candidates,
+    max(CASE WHEN rule NOT IN (0, 1, 2) THEN place END)
+      OVER (PARTITION BY plan_id) AS deciding_place
   FROM by_rule
 )
 SELECT
-  f.plan_id,
-  p.snapshot_id,
-  p.qmgr,
-  p.object_type,
-  p.object_name,
-  p.object_qmgr,
-  f.place,
-  f.rule,
-  f.rule_name,
-  f.candidates,
-  f.eliminated,
-  f.candidates - f.eliminated AS candidates_left,
+  f.plan_id, p.snapshot_id, p.qmgr, p.object_type, p.object_name, p.object_qmgr, f.place, f.rule,
+  f.rule_name, f.candidates, f.eliminated, f.candidates - f.eliminated AS candidates_left,
   coalesce(f.place = f.deciding_place, false) AS is_deciding,
-  p.messages,
-  f.eliminated * p.messages AS eliminated_messages,
-  p.whole_paths
+  p.messages, f.eliminated * p.messages AS eliminated_messages, p.whole_paths
 FROM falling AS f
 JOIN plan_traffic AS p ON p.plan_id = f.plan_id

@@ -11,34 +11,14 @@
 -- column share: Fraction of the object's routed messages in that hour, at that hop
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that hour (hop_coverage)
-WITH counted AS (
-  SELECT
-    object_type,
-    object_name,
-    object_qmgr,
-    date_trunc('HOUR', put_time) AS hour,
-    hop,
-    dest_qmgr,
-    channel,
-    {count} AS messages
-  FROM counted_choices
-  WHERE reason = 0
-  GROUP BY
-    object_type, object_name, object_qmgr, date_trunc('HOUR', put_time), hop, dest_qmgr, channel
-),
-hours AS (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour)
 SELECT
-  object_type,
-  object_name,
-  object_qmgr,
-  c.hour,
-  dest_qmgr,
-  channel,
-  messages,
-  messages / CAST(
-    sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr, c.hour, hop) AS DOUBLE
-  ) AS share,
-  hop,
-  h.whole_paths
-FROM counted AS c
-LEFT JOIN hours AS h ON h.hour = c.hour
+  object_type, object_name, object_qmgr, c.hour, dest_qmgr, channel, messages,
+  CAST(messages AS DOUBLE)
+    / sum(messages) OVER (PARTITION BY object_type, object_name, object_qmgr, c.hour, hop) AS share,
+  hop, h.whole_paths
+FROM (
+  SELECT object_type, object_name, object_qmgr, hour, hop, dest_qmgr, channel, {count} AS messages
+  FROM predicted_hops WHERE is_choice AND reason = 0 GROUP BY 1, 2, 3, 4, 5, 6, 7
+) AS c
+JOIN (SELECT hour, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY hour) AS h
+  ON h.hour = c.hour

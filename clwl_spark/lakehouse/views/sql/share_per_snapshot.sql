@@ -9,28 +9,15 @@
 -- column share: Fraction of the object's routed messages under that snapshot, at that hop
 -- column hop: Hop number; 1 = the application's put, 2 and up = a gateway
 -- column whole_paths: False if later hops are missing for messages of that snapshot (hop_coverage)
-WITH counted AS (
-  SELECT object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr, {count} AS messages
-  FROM counted_choices
-  WHERE reason = 0
-  GROUP BY object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr
-),
-followed AS (
-  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
-)
 SELECT
-  object_type,
-  object_name,
-  object_qmgr,
-  c.snapshot_id,
-  dest_qmgr,
-  messages,
-  messages / CAST(
-    sum(messages) OVER (
-      PARTITION BY object_type, object_name, object_qmgr, c.snapshot_id, hop
-    ) AS DOUBLE
-  ) AS share,
-  hop,
-  f.whole_paths
-FROM counted AS c
-LEFT JOIN followed AS f ON f.snapshot_id = c.snapshot_id
+  object_type, object_name, object_qmgr, c.snapshot_id, dest_qmgr, messages,
+  CAST(messages AS DOUBLE) / sum(messages)
+    OVER (PARTITION BY object_type, object_name, object_qmgr, c.snapshot_id, hop) AS share,
+  hop, f.whole_paths
+FROM (
+  SELECT object_type, object_name, object_qmgr, snapshot_id, hop, dest_qmgr, {count} AS messages
+  FROM predicted_hops WHERE is_choice AND reason = 0 GROUP BY 1, 2, 3, 4, 5, 6
+) AS c
+JOIN (
+  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
+) AS f ON f.snapshot_id = c.snapshot_id

@@ -19,39 +19,25 @@ WITH resets AS (
   SELECT r.snapshot_id, count(*) AS resets
   FROM snapshot_resets AS r
   JOIN snapshot_periods AS v ON v.snapshot_id = r.snapshot_id AND v.previous_id = r.previous_id
-  WHERE r.is_reset
-  GROUP BY r.snapshot_id
+  WHERE r.is_reset GROUP BY r.snapshot_id
 ),
 counted AS (
   SELECT
-    snapshot_id,
+    snapshot_id, min(first_put) AS first_put, max(last_put) AS last_put,
     {messages true} AS messages,
     {messages is_harm} AS failed,
-    {messages disposition = 'waiting'} AS waiting,
-    min(first_put) AS first_put,
-    max(last_put) AS last_put
-  FROM dispositions_per_hour
-  GROUP BY snapshot_id
-),
-followed AS (
-  SELECT snapshot_id, bool_and(whole_paths) AS whole_paths FROM hop_coverage GROUP BY snapshot_id
+    {messages disposition = 'waiting'} AS waiting
+  FROM traffic GROUP BY snapshot_id
 )
 SELECT
-  s.snapshot_id,
-  s.status,
-  s.valid_from,
-  v.valid_until,
-  v.previous_id,
+  s.snapshot_id, s.status, s.valid_from, v.valid_until, v.previous_id,
   coalesce(t.messages, 0) AS messages,
-  coalesce(t.failed, 0) AS failed,
-  t.failed / CAST(nullif(t.messages, 0) AS DOUBLE) AS failed_share,
-  coalesce(r.resets, 0) AS resets,
-  t.first_put,
-  t.last_put,
-  coalesce(f.whole_paths, true) AS whole_paths,
+  coalesce(t.failed, 0) AS failed, t.failed / CAST(nullif(t.messages, 0) AS DOUBLE) AS failed_share,
+  coalesce(r.resets, 0) AS resets, t.first_put, t.last_put, f.snapshot_id IS NULL AS whole_paths,
   coalesce(t.waiting, 0) AS waiting
 FROM snapshots AS s
 LEFT JOIN snapshot_periods AS v ON v.snapshot_id = s.snapshot_id
 LEFT JOIN resets AS r ON r.snapshot_id = s.snapshot_id
 LEFT JOIN counted AS t ON t.snapshot_id = s.snapshot_id
-LEFT JOIN followed AS f ON f.snapshot_id = s.snapshot_id
+LEFT JOIN (SELECT DISTINCT snapshot_id FROM hop_coverage WHERE NOT whole_paths) AS f
+  ON f.snapshot_id = s.snapshot_id

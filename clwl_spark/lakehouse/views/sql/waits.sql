@@ -53,7 +53,7 @@ WITH own AS (
       ELSE coalesce(p.reached_at, n.first_put)
     END AS began_at
   FROM held_paths AS p
-  JOIN counted_held AS n ON n.held_path_id = p.held_path_id
+  JOIN final_counts AS n ON n.path_id = p.held_path_id
   WHERE p.part = 'WAIT'
 ),
 compared AS (

@@ -12,7 +12,6 @@ from typing import NamedTuple
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
@@ -193,7 +192,7 @@ class RoutedCounts:
     @cached_property
     def lacks_hops(self) -> bool:
         def select(traffic: DataFrame) -> list[DataFrame]:
-            return [traffic.where("path_id IS NULL AND disposition = 'unknown'").limit(1)]
+            return [traffic.where("cause IS NULL AND disposition = 'unknown'").limit(1)]
 
         return bool(self._read(["traffic"], select)[0])
 
@@ -243,7 +242,7 @@ class RoutedCounts:
         """Collect the results that `select` derives from some views of the period's counts."""
         queries = [f"SELECT * FROM {name}" for name in views]  # noqa: S608  (our views)
         lake = self._lake
-        with sized_for_counts(lake), open_views(read_counts(lake, HOUR), queries) as opened:
+        with sized_for_counts(lake), open_views(lake, queries) as opened:
             frames = select(*map(opened.query, queries))
             return [to_arrow(frame).to_pylist() for frame in frames]
 

@@ -25,8 +25,9 @@ from clwl_spark.lakehouse.backlogs.release import (
 )
 from clwl_spark.lakehouse.backlogs.rows import ENDINGS
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount, sum_hops
-from clwl_spark.lakehouse.counts.held import current_counts, without_delay
-from clwl_spark.lakehouse.counts.reading import weighted_paths
+from clwl_spark.lakehouse.counts.held import without_delay
+from clwl_spark.lakehouse.counts.reading import weighted_paths, with_held_paths
+from clwl_spark.lakehouse.counts.recount import sum_counts
 from clwl_spark.lakehouse.counts.walked import COUNTED_SCHEMA, PathCounter
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.intake.user_frame import UserFrame
@@ -41,10 +42,10 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import MemoryTables, select_rows
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow, with_plain_strings
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, PATH_COUNTS, PATHS
+from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, PATHS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_PATHS
-from clwl_spark.tables.counts import PATH_ID, WEIGHT
+from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
+from clwl_spark.tables.counts import COUNTS, PATH_ID, TOTALS, WEIGHT
 from clwl_spark.tables.declare import from_arrow_schema
 from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
 from clwl_spark.tables.timestamps import FIRST, LAST
@@ -82,7 +83,7 @@ class Reality:
 
 
 class _Held(NamedTuple):
-    """Rows of `held_paths` and `held_counts`."""
+    """Rows of `held_paths`, and the counts of their messages."""
 
     paths: Sequence[Row]
     counts: pa.Table
@@ -141,7 +142,8 @@ class Side:
         held = self._held and select_rows(self._held.counts, _PART, [part])
         if held:
             # Move the held messages from their routed paths to those that they take after waiting.
-            paths, counts = current_counts(self._lake, paths, counts, frame_from_arrow(spark, held))
+            counts = _after_waits(counts, frame_from_arrow(spark, held))
+            paths = with_held_paths(self._lake, paths, counts)
         else:
             paths = without_delay(paths)
         return weighted_paths(paths, counts, [PATH_ID], grain)
@@ -188,7 +190,6 @@ class Side:
         self._legs = walk.legs
         self._paths, self._counts = self._count_paths(PathCounter(walk.legs, _RUN_ID))
 
-        self._memory.tables[PATH_COUNTS.name] = self._counts
         self._memory.tables[MESSAGES.name] = frame.messages.withColumn(_PART, part)
         self._add_endings(walk.endings)
 
@@ -198,7 +199,7 @@ class Side:
         rows = to_arrow(self._blocks.mapInArrow(counter.count, schema).select(*schema.names))
         if not rows.num_rows:
             no_paths = lake.arrow_schema(PATHS.name).empty_table()
-            return no_paths, lake.arrow_schema(PATH_COUNTS.name).empty_table()
+            return no_paths, COUNTS.arrow(COUNTS.names).empty_table()
         paths, counts = counter.combine(rows.cast(COUNTED_SCHEMA))
         # The rows of hop 0 only repeat each first hop as an outcome.
         return paths.filter(pc.field(HOP) > 0), counts
@@ -217,7 +218,8 @@ class Side:
         """The replay's puts, summed by path, in the form that the release reads."""
         since = max(self._reality.extent.replayed.start, self.stages[0].start)
         # MQ's records of crossed channels are not passed, because `_lasts_until` applies them.
-        return read_traffic(self._lake, self._paths, since, self._reality.options.hops, {})
+        counts = frame_from_arrow(self._lake.spark, self._counts)
+        return read_traffic(self._lake, self._paths, counts, since, self._reality.options.hops, {})
 
     def _plan_release(self) -> PlannedRelease | None:
         """Plan how the waiting messages are released; None if no message can wait.
@@ -280,6 +282,15 @@ class Side:
 
     def _set_rows(self, table: str, rows: Sequence[Row]) -> None:
         self._memory.tables[table] = pa.Table.from_pylist(rows, self._lake.arrow_schema(table))
+
+
+def _after_waits(counts: DataFrame, held: DataFrame) -> DataFrame:
+    """Move a replay's held messages in its counts. It has no outcomes that could be counted."""
+    names = [PATH_ID, c.PUT_TIME, *TOTALS]
+    left = held.withColumn(WEIGHT, -F.col(WEIGHT)).select(*names)
+    remaining = sum_counts(counts.select(*names).union(left), PATH_ID, c.PUT_TIME)
+    moved = held.withColumn(PATH_ID, F.col(HELD_PATH_ID)).select(*names)
+    return remaining.where(F.col(WEIGHT) > 0).union(moved)
 
 
 def _hops_under(

@@ -103,7 +103,7 @@ def assert_ends_as_flows(tables):
 
 
 def assert_one_disposition_each(tables):
-    assert miscounted_messages(read_counts(tables)).collect() == []
+    assert miscounted_messages(tables).collect() == []
     rows = [x for x in tables.rows("hops") if x["disposition"]]
     for put_seq, (put, ends) in enumerate(PUTS.items(), 1):
         if put.object_type == "QUEUE":

@@ -1,7 +1,7 @@
 """The stored counts equal a plain GROUP BY over the detail, whatever has happened to the lake."""
 
 import random
-from collections import Counter, defaultdict
+from collections import defaultdict
 from datetime import timedelta
 
 import pytest
@@ -11,11 +11,8 @@ from support.kills.writes import killed_after
 from support.random_cases.seed import SEED
 
 from clwl_spark.lakehouse.counts.reading import read_counts
-from clwl_spark.lakehouse.counts.recount import recount
-from clwl_spark.lakehouse.counts.stored import stored_counts
-from clwl_spark.lakehouse.counts.writing import refresh_counts
-from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.tables.timestamps import DAY, HOUR, to_epoch_micros
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -70,15 +67,13 @@ def assert_equal_to_detail(lake, span=ALL_TIME, grain=None):
 
 
 def assert_all_stored(lake):
-    stored = stored_counts(lake)
-    assert stored is not None
-    assert not stored.outdated
+    assert not uncounted_times(lake)
     assert_equal_to_detail(lake)
 
 
 def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path):
     pipeline, chance = pipeline_with_bursts(spark, tmp_path, SEED), random.Random(SEED)
-    lake, commits = pipeline.lake, ("outcomes", "hops", "path_counts", "count_marks")
+    lake, commits = pipeline.lake, ("outcomes", "router_memory", "final_counts")
     pipeline.load(0, 3)
     pipeline.route()
 
@@ -107,8 +102,8 @@ def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path)
         assert_all_stored(lake)
 
     def delete():
-        for table in chance.sample(["outcomes", "hops", "path_counts"], 2):
-            which = "messages = 1" if table == "path_counts" else "put_seq % 5 = 3"
+        for table in ("outcomes", "final_counts"):
+            which = "messages = 1" if table == "final_counts" else "put_seq % 5 = 3"
             DeltaTable(lake.path(table)).delete(f"{which} AND put_time >= '{day(2).isoformat()}'")
 
     steps = [killed_run, killed_restatement, late_snapshot, unload, expire, delete]
@@ -124,23 +119,22 @@ def test_counts_equal_the_detail_for_any_period_after_any_steps(spark, tmp_path)
 
 
 @pytest.mark.core
-def test_a_recount_gives_the_rows_that_the_walk_stored(spark, tmp_path, monkeypatch):
-    # If the walk stored nothing, the run would recount, and this would compare two recounts.
-    monkeypatch.delattr("clwl_spark.lakehouse.counts.writing.recount")
+def test_dynamic_queues_are_counted_as_a_class_with_and_without_hops(spark, tmp_path):
     pipeline = pipeline_with_bursts(spark, tmp_path)
     for at, put in enumerate(pipeline.puts):
         put["object_qmgr"] = "" if at % 2 else "B"
         put["object_name"] = put["object_name"] if at % 2 else f"AMQ.{at:016X}"
     pipeline.load(0, DAYS)
-    pipeline.route()
-    lake = pipeline.lake
-    for table, rows in zip(("paths", "path_counts"), recount(lake, ALWAYS), strict=True):
-        assert Counter(rows.collect()) == Counter(lake.read(table).collect())
-    cut = lake.during(TimeSpan(pipeline.puts[3]["put_time"]))
-    assert {x.object_name for x in read_counts(cut).outcomes.collect()} == {"Q", "FAR", "AMQ.*"}
+    lake = pipeline.api
     total = sum(x["msg_length"] or 0 for x in pipeline.puts)
-    assert pipeline.api.view("traffic").groupBy().sum("messages", "bytes").first() == (504, total)
-    assert [*pipeline.api.ask("arrivals", object_name=f"AMQ.{2:016X}")["messages"]] == [1]
+    for hops in (0, 8):
+        lake.route(hops=hops)
+        traffic = lake.view("traffic")
+        assert traffic.groupBy().sum("messages", "bytes").first() == (504, total)
+        cut = lake.view("traffic", since=pipeline.puts[3]["put_time"])
+        for rows in (traffic, cut):
+            assert {x.object_name for x in rows.collect()} == {"Q", "FAR", "AMQ.*"}
+    assert [*lake.ask("arrivals", object_name=f"AMQ.{2:016X}")["messages"]] == [1]
 
 
 @pytest.mark.quick
@@ -158,19 +152,3 @@ def test_union_difference_and_rounding_of_time_ranges_match_sets_of_times():
         assert members(a | b) == members(a) | members(b)
         assert members(a & ~b) == members(a) - members(b)
         assert members(a.rounded(3)) >= {x // 3 * 3 + y for x in members(a) for y in range(3)}
-
-
-@pytest.mark.slow
-def test_a_recount_in_parts_resumes_after_a_kill(spark, tmp_path, monkeypatch):
-    monkeypatch.setattr(Lake, "max_joined_rows", 100)
-    pipeline = pipeline_with_bursts(spark, tmp_path)
-    pipeline.load(0, 1)
-    pipeline.route()
-    lake = pipeline.lake
-    DeltaTable(lake.path("paths")).update({"dest_qmgr": "'X'"})
-    with killed_after("count_marks"):
-        refresh_counts(lake)
-    assert stored_counts(lake).outdated
-    assert_equal_to_detail(lake)
-    refresh_counts(lake)
-    assert_all_stored(lake)

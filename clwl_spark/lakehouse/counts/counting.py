@@ -1,0 +1,213 @@
+"""Count a lake's routed messages, by the path that they had at the put and the one that they take.
+
+An outcome is *not followed* if it has no stored path, as with --hops 0, or if another program has
+changed it so that it no longer is that path's first hop. It then gets a path of its own, whose only
+row has the hop number OUTCOME_HOP.
+"""
+
+from collections.abc import Iterable, Sequence
+from functools import reduce
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import Column, DataFrame
+from pyspark.sql import functions as F
+
+from clwl_spark.lakehouse.counts.recount import put_key, single_counts
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.marks import current_versions
+from clwl_spark.lakehouse.store.sizing import sized_for
+from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.uncounted import COUNTED_TABLES
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.mq.text.lists import among, other_than
+from clwl_spark.mq.vocabulary import ObjectType
+from clwl_spark.routing.arrow_rows import columns_of, factorize_rows
+from clwl_spark.routing.planning.plan_ids import spark_hash
+from clwl_spark.rows import Row, group_by, pick
+from clwl_spark.spark.frames import is_known_empty, to_arrow
+from clwl_spark.spark.materialize import once_per_block
+from clwl_spark.tables import OUTCOMES, PATHS, ROUTE_PLANS
+from clwl_spark.tables import columns as c
+from clwl_spark.tables.backlogs import (
+    EVIDENCE,
+    HELD_MESSAGES,
+    HELD_PATH_ID,
+    PREDICTED_PATH_ID,
+    RECORDED_RESULTS,
+    Evidence,
+)
+from clwl_spark.tables.counts import (
+    BUCKET,
+    COUNT_KEY,
+    NOT_FOLLOWED,
+    OUTCOME_HOP,
+    PATH_ID,
+    ROUTED_PATH_ID,
+    STEP,
+    TOTALS,
+)
+from clwl_spark.tables.hops import CLASS_ID, ENDS, FIRST_PLAN_ID, HOP, RENAMED
+from clwl_spark.tables.published import FINAL_COUNTS
+
+_SCHEMA: Final = FINAL_COUNTS.arrow(FINAL_COUNTS.names)
+_PATH_SCHEMA: Final = PATHS.arrow(PATHS.names)
+_MESSAGE: Final = "message_key"
+_IS_COPY: Final = "is_copy"
+_DECIDED: Final = (Evidence.CONFIRMED.value, Evidence.CORRECTED.value)
+_NAMED: Final = (c.OBJECT_NAME, c.OBJECT_QMGR, c.DEST_QMGR, c.DEST_OBJECT, c.PLAN_ID)
+"""The columns in which the members of a class of names differ."""
+_FIRST_HOP: Final = (
+    *(c.SNAPSHOT_ID, c.QMGR, c.OBJECT_TYPE, c.REASON, c.CHANNEL, c.CLUSTER, c.XMITQ, c.IS_LOCAL),
+    *(c.BOUND, c.ROUTE_SOURCE, *_NAMED),
+)
+_ROUTE: Final = (PATH_ID, _IS_COPY, CLASS_ID, *_FIRST_HOP)
+
+
+class Counted(NamedTuple):
+    """Rows of `final_counts`, and the rows of `paths` that they name but the lake lacks."""
+
+    counts: pa.Table
+    new_paths: pa.Table
+
+
+def count_messages(lake: Lake, times: TimeRanges, condition: Column | None = None) -> Counted:
+    """Count the messages of some put times, or only those whose outcomes meet a condition."""
+    if not times or condition is not None or lake.leaves_out_puts or not lake.is_stored:
+        return _count(lake, times, condition)
+
+    # A job asks for the same puts, or for some days of them, in several steps.
+    versions = current_versions(lake, COUNTED_TABLES).values()
+    key = (Counted, lake.root, lake_zone(lake), *versions)
+    known: dict[TimeRanges, Counted] = once_per_block(key, dict)
+    for known_times, counted in known.items():
+        if times == known_times:
+            return counted
+        if times == times.rounded(BUCKET) and not times & ~known_times:
+            return counted._replace(counts=counted.counts.filter(times.arrow_condition))
+    known[times] = _count(lake, times, None)
+    return known[times]
+
+
+def _count(lake: Lake, times: TimeRanges, condition: Column | None) -> Counted:
+    outcomes = lake.read_times(OUTCOMES.name, times)
+    if times == NEVER or is_known_empty(outcomes):
+        return Counted(_SCHEMA.empty_table(), _PATH_SCHEMA.empty_table())
+    # A put without a time is rejected, so only another program can have routed one.
+    outcomes = outcomes.dropna(subset=[c.PUT_TIME])
+    if condition is not None:
+        outcomes = outcomes.where(condition)
+    with sized_for(lake, [OUTCOMES], times):
+        sums = to_arrow(_sum_outcomes(lake, _with_changes(lake, outcomes, times)))
+
+    route_of_row, routes = factorize_rows(sums.select(_ROUTE))
+    own_paths, new_paths = _own_paths(lake, routes.to_pylist())
+    own_ids = pa.array(own_paths, pa.int64()).take(np.asarray(route_of_row))
+    is_followed = own_ids.is_null()
+    cells = columns_of(sums)
+    cells[ROUTED_PATH_ID] = pc.coalesce(own_ids, sums[PATH_ID])
+    cells[PATH_ID] = pc.coalesce(own_ids, sums[HELD_PATH_ID], sums[PATH_ID])
+    counts = pa.table([cells[name] for name in _SCHEMA.names], names=_SCHEMA.names).cast(_SCHEMA)
+    # A followed path has the hops of all copies of a publication, so only the first is counted.
+    counts = counts.filter(pc.invert(pc.and_(is_followed, sums[_IS_COPY])))
+    return Counted(in_time_order(counts), new_paths)
+
+
+def in_time_order(counts: pa.Table) -> pa.Table:
+    """Sort rows of `final_counts`, so that equal counts give equal tables."""
+    keys = dict.fromkeys((c.PUT_TIME, *COUNT_KEY, ROUTED_PATH_ID, PREDICTED_PATH_ID))
+    return counts.sort_by([(name, "ascending") for name in keys])
+
+
+def _with_changes(lake: Lake, outcomes: DataFrame, times: TimeRanges) -> DataFrame:
+    """Add what waits and MQ's records have changed: HELD_PATH_ID, PREDICTED_PATH_ID, EVIDENCE."""
+    types = {HELD_PATH_ID: "bigint", PREDICTED_PATH_ID: "bigint", EVIDENCE: "string"}
+    nulls = {name: F.lit(None).cast(kind) for name, kind in types.items()}
+    key = F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_MESSAGE)
+    parts = []
+    for table in (HELD_MESSAGES, RECORDED_RESULTS):
+        rows = lake.read_times(table.name, times if lake.count(table.name) else NEVER)
+        if not is_known_empty(rows):
+            absent = {name: nulls[name] for name in other_than(types, *table.names)}
+            parts.append(rows.withColumns(absent).select(key, *types))
+    if not parts:
+        return outcomes.withColumns(nulls)
+
+    # Each message gets at most one row, so that the join cannot count any twice.
+    by_message = reduce(DataFrame.union, parts).groupBy(_MESSAGE)
+    changes = by_message.agg(*(F.max(name).alias(name) for name in types))
+    keyed = outcomes.withColumn(_MESSAGE, F.xxhash64(put_key(), c.PLAN_ID, c.RUN_ID))
+    return changes.join(keyed, _MESSAGE, "right")
+
+
+def _sum_outcomes(lake: Lake, outcomes: DataFrame) -> DataFrame:
+    """Sum outcomes by their paths, their first hop, and the other keys of the counts."""
+    # The names of a class's members become placeholders, so that none reaches the driver.
+    is_member = F.isnotnull(CLASS_ID)
+    cells = {name: F.col(name) for name in _NAMED}
+    for name, repeating in RENAMED.items():
+        for column in among(_NAMED, repeating):
+            is_own_name = is_member & (F.col(column) == F.col(name))
+            cells[column] = F.when(is_own_name, _placeholder(name)).otherwise(cells[column])
+    cells[c.PLAN_ID] = F.coalesce(CLASS_ID, c.PLAN_ID)
+    cells[_IS_COPY] = F.coalesce(F.col(c.COPY_NUMBER) > 0, F.lit(False))
+
+    keys = list(dict.fromkeys((*COUNT_KEY, HELD_PATH_ID, PREDICTED_PATH_ID, *_ROUTE)))
+    singles = single_counts(
+        outcomes.withColumns(cells), [*keys, *TOTALS, EVIDENCE], lake_zone(lake)
+    )
+    totals = [F.call_function(total, name).alias(name) for name, total in TOTALS.items()]
+    totals += [F.count(F.when(F.col(EVIDENCE) == kind, 1)).alias(kind) for kind in _DECIDED]
+    return singles.groupBy(*keys).agg(*totals)
+
+
+def _placeholder(name: str) -> str:
+    return f"<{name}>"
+
+
+def _own_paths(lake: Lake, routes: Sequence[Row]) -> tuple[list[int | None], pa.Table]:
+    """Return the ID of each route's own path, or None if it was followed, and the new paths."""
+    snapshot_ids = list({route[c.SNAPSHOT_ID] for route in routes} - {None})
+    names = [PATH_ID, HOP, *_FIRST_HOP]
+    stored = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshot_ids, names=names)
+    first_hops = group_by(stored.filter(pc.field(HOP) <= 1).to_pylist(), itemgetter(PATH_ID))
+    is_followed = [_starts_path(route, first_hops.get(route[PATH_ID], ())) for route in routes]
+
+    unfollowed = (
+        route for route, has_path in zip(routes, is_followed, strict=True) if not has_path
+    )
+    class_ids = list({route[CLASS_ID] for route in unfollowed} - {None})
+    plans = lake.in_memory(ROUTE_PLANS.name, c.PLAN_ID, class_ids).to_pylist() if class_ids else []
+    classes = {plan[c.PLAN_ID]: plan for plan in plans}
+
+    ids: list[int | None] = []
+    new_paths = {}
+    for route, has_path in zip(routes, is_followed, strict=True):
+        path = None if has_path else _unfollowed_path(route, classes.get(route[CLASS_ID]))
+        ids.append(path[PATH_ID] if path else None)
+        if path and path[PATH_ID] not in first_hops:
+            new_paths[path[PATH_ID]] = path
+    return ids, pa.Table.from_pylist(list(new_paths.values()), _PATH_SCHEMA)
+
+
+def _starts_path(route: Row, first_hops: Iterable[Row]) -> bool:
+    """Return whether an outcome is one of a path's first hops. An old hop can lack some values."""
+    compared = _FIRST_HOP if route[CLASS_ID] is None else other_than(_FIRST_HOP, *_NAMED)
+    return any(
+        all(hop[name] is None or (hop[name] or None) == (route[name] or None) for name in compared)
+        for hop in first_hops
+    )
+
+
+def _unfollowed_path(route: Row, class_plan: Row | None) -> Row:
+    """Return the only row of the path of some outcomes that were not followed."""
+    row = pick(route, _FIRST_HOP)
+    if class_plan:
+        class_names = {_placeholder(name): class_plan[name] for name in RENAMED}
+        row |= {name: class_names.get(row[name], row[name]) for name in _NAMED}
+    row[c.OBJECT_TYPE] = row[c.OBJECT_TYPE] or ObjectType.QUEUE.value
+    path_id = spark_hash([NOT_FOLLOWED, *map(str, row.values())])
+    return row | {PATH_ID: path_id, STEP: 1, HOP: OUTCOME_HOP, ENDS: NOT_FOLLOWED}
