@@ -153,8 +153,8 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
 
     # The summary comes before the gates, which read its stored doubts.
     with _step(context, "summary") as current:
-        snapshot_id = result.ingest.snapshot_id if result.ingest else None
-        summary = summarize(current, judged, changes, snapshot_id)
+        capture = result.ingest.capture if result.ingest else None
+        summary = summarize(current, judged, changes, capture)
         moves = choice_changes_of_job(current, judged.span, changes.found_after)
         problems = judged.problems
         if problems is None and changes.since and summary.has_problems:

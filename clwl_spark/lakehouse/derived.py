@@ -10,6 +10,10 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
+from clwl_spark.lakehouse.backlogs.needed_repeats import (
+    repeats_before_backlogs,
+    repeats_during_waits,
+)
 from clwl_spark.lakehouse.backlogs.release import release_backlogs
 from clwl_spark.lakehouse.events.applying import apply_new_events
 from clwl_spark.lakehouse.restate.restate import (
@@ -26,6 +30,7 @@ from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.runs import with_last_run_settings
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_displaced, restore_repeats
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.catalog import lake_semantics
@@ -37,7 +42,20 @@ from clwl_spark.tables.runs import ChangeKind
 def apply_events(lake: Lake) -> int:
     """Turn the loaded events that are not applied yet into snapshots; return how many are new."""
     # Tables that are in memory, as with --files, cannot take new snapshots.
-    return apply_new_events(lake) if lake.is_stored else 0
+    if not lake.is_stored:
+        return 0
+    restore_displaced(lake)
+    restore_repeats(lake, repeats_before_backlogs(lake))
+    return apply_new_events(lake)
+
+
+def restore_waited_repeats(lake: Lake) -> bool:
+    """Give a snapshot to each repeat at which messages wait, and return whether there is any."""
+    needed = repeats_during_waits(lake)
+    if needed:
+        restore_repeats(lake, needed)
+        apply_new_events(lake)
+    return bool(needed)
 
 
 def refresh_endings(lake: Lake, exit_function: str) -> None:
@@ -122,5 +140,8 @@ def restate(
     if remaining.messages and stale_causes(lake):
         done = done.followed_by(route_stale_puts(lake, request, progress))
     refresh_endings(lake, last_run_options.exit_function)
+    if restore_waited_repeats(lake):
+        done = done.followed_by(route_stale_puts(lake, request, progress))
+        refresh_endings(lake, last_run_options.exit_function)
     routed = sum_of_runs(resumed, taken_in, remaining)
     return routed, replace(done, new_messages=routed.messages)

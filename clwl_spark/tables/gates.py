@@ -36,7 +36,7 @@ GATE_RESULTS: Final = Table(
         text("why", "Why a failure matters"),
         text("remedy", "How to fix a failure"),
         text(c.ERROR, "Why the gate could not run; blank = it ran"),
-        text("engine", "pandas, sqlite or spark"),
+        text("engine", "pandas, arrow, sqlite or spark"),
         Column("seconds", "double", "Time taken"),
         Column(JUDGED_AT, "timestamp", "When the validation ran"),
         Column(

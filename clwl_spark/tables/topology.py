@@ -298,6 +298,15 @@ STATUS_SAVES: Final = Table(
     ),
 )
 
+REPEATED_CAPTURES: Final = Table(
+    "repeated_captures",
+    "One row per day with captures that equal the snapshot before them, and so have none",
+    (
+        key("day", "The date in UTC"),
+        text("captures", "JSON: each one's time and digests, and the snapshot that has its rows"),
+    ),
+)
+
 TABLE_CAPTURES: Final = Table(
     "table_captures",
     "One row per table and capture time in a snapshot that was built from a user's topology tables",

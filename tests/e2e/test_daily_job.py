@@ -158,7 +158,9 @@ def check_each_put(week, lake):
     for put in puts:
         rows = ends[put.message_id]
         found = [(x.disposition, x.final_reason, x.object_name, x.snapshot_id[:10]) for x in rows]
-        right = (put.end.disposition, put.end.reason, put.name, str(put.time.date()))
+        # Nothing changes on the weekend, so its dumps get no snapshots.
+        snapshot_day = min(put.time.date(), week.days["friday"].date)
+        right = (put.end.disposition, put.end.reason, put.name, str(snapshot_day))
         assert found == [right] * put.copies, put
         # Each dump is taken within a few minutes of 06:00.
         delay = put.released and pytest.approx(

@@ -489,7 +489,9 @@ def _step_rows(result: DailyResult) -> Iterator[tuple[str, str]]:
     if read := result.ingest:
         inputs = counted(read.files, "file") if read.files else counted(len(read.rows), "table")
         rejects = counted(len(read.rejects), "record")
-        yield "ingest", f"snapshot {read.snapshot_id} from {inputs}; {rejects} rejected"
+        snapshot = f"snapshot {read.snapshot_id}"
+        stored = f"no change from {snapshot} in" if read.repeat else f"{snapshot} from"
+        yield "ingest", f"{stored} {inputs}; {rejects} rejected"
         if read.earlier_snapshots:
             captures = counted(len(read.earlier_snapshots), "earlier capture")
             yield "", f"and {captures}, starting with {read.earlier_snapshots[0]}"

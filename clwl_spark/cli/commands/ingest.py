@@ -199,6 +199,8 @@ def show(_context: Context, _options: IngestOptions, summary: IngestSummary) -> 
     from clwl_spark.cli.screen.snapshots import ingest_table
 
     yield ingest_table(summary.to_json())
+    if summary.repeat:
+        yield "The files show no change from that snapshot, so it stays in force."
 
 
 def problem_notes(summary: Mapping[str, Any]) -> Iterator[str]:

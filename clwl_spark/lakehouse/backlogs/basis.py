@@ -21,6 +21,7 @@ from clwl_spark.lakehouse.counts.dispositions import format_seconds
 from clwl_spark.lakehouse.counts.held import all_held_counts, has_held, held_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed, read_repeats
 from clwl_spark.lakehouse.stored_snapshots.saves import read_saves
 from clwl_spark.lakehouse.stored_snapshots.scrapes import scrape_times
 from clwl_spark.mq.vocabulary import Disposition
@@ -43,6 +44,7 @@ from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT, WEIGHT
 from clwl_spark.tables.hops import AT_QMGR, DISPOSITION
 from clwl_spark.tables.loading import AT
 from clwl_spark.tables.timestamps import (
+    LAST,
     SECOND,
     optional_datetime,
     optional_epoch_micros,
@@ -149,7 +151,14 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
     # Each event that changes a capture starts a patch, whose `root` is that capture.
     root = captures[-1].snapshot_id
     patches = catalog.refs_for(name for name, patch in lake.patches().items() if patch.root == root)
+    start = captures[-1].valid_from or 0
+    since = last_confirmed(lake, start, until=last_put)
+    repeats = (repeat.valid_from for repeat in read_repeats(lake))
+    until = min((time for time in repeats if time > last_put), default=LAST)
+    patches = tuple(patch for patch in patches if since <= patch.valid_from < until)
     captured_at = _status_captured_at(lake, captures)
+    if captured_at and since > start:
+        captured_at = since
     # A table of status that was not supplied is recorded as a capture too, but is no poll.
     repeated = _repeated_polls(lake, root, last_put) if captured_at else ()
     polls = (captured_at, _last_scrape(lake, period.last_put), *repeated)
@@ -164,7 +173,7 @@ def read_basis(lake: Lake, period: CoveredPeriod, trust: Trust | None = None) ->
         return basis
     # Messages have been held, so some from before the period may still wait, or may have failed
     # since the capture that was in force at its first put.
-    capture_start = start_of_capture(catalog, first_put, default=first_put)
+    capture_start = start_of_capture(lake, first_put, default=first_put)
     return _with_backlogs(lake, basis, capture_start, first_put)
 
 

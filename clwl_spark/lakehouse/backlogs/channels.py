@@ -15,6 +15,7 @@ from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 
 import pyarrow.compute as pc
 
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed
 from clwl_spark.mq.vocabulary import STATUS_TIERS, TIER_OF_WAITING, status_tier
 from clwl_spark.routing.paths.channels import Link, cluster_crossing, sender_crossing
 from clwl_spark.routing.paths.model import Ending
@@ -163,12 +164,12 @@ def is_capture(snapshot: SnapshotHead) -> bool:
     return snapshot.changed_tables is None
 
 
-def start_of_capture(catalog: SnapshotCatalog, time: int, default: int) -> int:
-    """Return the start of the last valid capture up to a time; `default` if there is none."""
-    for snapshot in reversed(catalog.valid):
+def start_of_capture(source: TableSource, time: int, default: int) -> int:
+    """Return the start of the last valid capture or repeat up to a time; else `default`."""
+    for snapshot in reversed(snapshot_catalog(source).valid):
         start = snapshot.valid_from or 0
         if is_capture(snapshot) and start <= time:
-            return start
+            return last_confirmed(source, start, until=time)
     return default
 
 

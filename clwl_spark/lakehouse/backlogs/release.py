@@ -391,14 +391,14 @@ def _first_affected_put(
     while True:  # Going back can reach waits that had ended by the first guess.
         since = _start_of_exchanges(lake, catalog, since)
         guess = since
-        capture = start_of_capture(catalog, since, default=FIRST)
+        capture = start_of_capture(lake, since, default=FIRST)
         waits = unsettled_waits(lake, capture, put_before=END)
         # Go back further if the snapshots after the guess change an earlier message's wait.
         restart = partial(_restart, rules, waits, since, has_new_evidence=has_new_evidence)
         since = plan_privately(restart, lake, rules.rule_set)
         # The search ends when the new time needs neither earlier exchanges nor an earlier capture.
         includes_exchanges = since == guess or since == _start_of_exchanges(lake, catalog, since)
-        if includes_exchanges and start_of_capture(catalog, since, default=FIRST) == capture:
+        if includes_exchanges and start_of_capture(lake, since, default=FIRST) == capture:
             return since, waits
         has_new_evidence = False  # The first pass has gone as far back as that evidence reaches.
 

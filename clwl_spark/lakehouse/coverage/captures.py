@@ -10,6 +10,7 @@ import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat, repeats_by_snapshot
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.tables import RUNS, TABLE_CAPTURES
@@ -23,6 +24,12 @@ class Capture(NamedTuple):
     snapshot_id: str
     since: datetime
     until: datetime | None
+    repeats: Sequence[Repeat] = ()
+
+    @property
+    def times(self) -> list[datetime]:
+        """When its content was captured."""
+        return [self.since, *(repeat.start for repeat in self.repeats)]
 
 
 def valid_captures(lake: Lake) -> list[Capture]:
@@ -32,8 +39,14 @@ def valid_captures(lake: Lake) -> list[Capture]:
     """
     valid = snapshot_catalog(lake, or_empty=True).valid
     heads = [head for head in valid if not (head.base or head.is_copy)]
+    repeats = repeats_by_snapshot(lake)
     return [
-        Capture(head.snapshot_id, start_of(head), following and start_of(following))
+        Capture(
+            head.snapshot_id,
+            start_of(head),
+            following and start_of(following),
+            repeats.get(head.snapshot_id, ()),
+        )
         for head, following in zip_longest(heads, heads[1:])
     ]
 

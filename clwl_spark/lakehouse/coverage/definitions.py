@@ -211,7 +211,9 @@ def _comparison_of_definitions(lake: Lake) -> Callable[[str, str], bool]:
 
     # Most changes are to queues, so the other tables of snapshots that differ are rarely read.
     tables = (QUEUES.name, *DEFINITION_TABLES)
-    return lambda old, new: all(digest(table, old) == digest(table, new) for table in tables)
+    return lambda old, new: (
+        old == new or all(digest(table, old) == digest(table, new) for table in tables)
+    )
 
 
 def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[str, Exports]:
@@ -229,6 +231,11 @@ def _dump_exports(log: pa.Table, captures: Sequence[Capture]) -> dict[str, Expor
         }
         for row in reversed(rows)
     }
+    for capture in captures:
+        for repeat in capture.repeats:
+            if repeat.log and repeat.stated_times:
+                export = {c.SNAPSHOT_ID: capture.snapshot_id, _QMGRS: set()}
+                exports.setdefault(max(repeat.stated_times), export)
     return {"": exports}
 
 
@@ -239,13 +246,18 @@ def table_exports(lake: Lake, captures: Sequence[Capture]) -> dict[str, Exports]
         return {}
     exports: dict[str, Exports] = defaultdict(dict)
     for capture in captures:
-        rows = sorted(rows_by_snapshot.get(capture.snapshot_id, ()), key=itemgetter("captured_at"))
-        for table, row in {row[c.TABLE]: row for row in rows}.items():
-            # A table without a time column shows no schedule. An empty one has no row that could
-            # show a newer time, and neither has an unchanged history with an end column.
-            if not row["fingerprint"] or row["parts"] == "{}" or row["absence"] == Absence.DELETED:
-                exports.pop(table, None)
-            elif row["captured_at"] not in exports[table]:
-                qmgrs = set(json.loads(row["parts"] or "{}"))
-                exports[table][row["captured_at"]] = row | {_QMGRS: qmgrs}
+        own = rows_by_snapshot.get(capture.snapshot_id, ())
+        for records in (own, *(repeat.records for repeat in capture.repeats)):
+            rows = sorted(records, key=itemgetter("captured_at"))
+            newest = {row[c.TABLE]: row for row in rows if row[c.TABLE] in DEFINITION_TABLES}
+            for table, row in newest.items():
+                # A table without a time column shows no schedule. An empty one has no row that
+                # could show a newer time, and neither has an unchanged history with an end column.
+                is_empty = row["parts"] == "{}"
+                if not row["fingerprint"] or is_empty or row["absence"] == Absence.DELETED:
+                    exports.pop(table, None)
+                elif row["captured_at"] not in exports[table]:
+                    qmgrs = set(json.loads(row["parts"] or "{}"))
+                    export = {c.SNAPSHOT_ID: capture.snapshot_id, _QMGRS: qmgrs}
+                    exports[table][row["captured_at"]] = export
     return exports

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.coverage.periods import Hole, HoleKind, SourceKind, SourcePeriod
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_history import uncertain_period
 from clwl_spark.snapshots.table_source import column_tuples
@@ -23,6 +24,11 @@ def repeated_hour_holes(context: Context) -> Iterator[SourcePeriod]:
     rows = column_tuples(lake.in_memory(TABLE_CAPTURES.name, names=names), *names)
     in_use = {head.snapshot_id for head in snapshot_catalog(lake, or_empty=True).valid}
     captures = {(table, fingerprint) for name, table, fingerprint in rows if name in in_use}
+    captures |= {
+        (row[c.TABLE], row["fingerprint"])
+        for repeat in read_repeats(lake)
+        for row in repeat.records
+    }
     changes = {(table, uncertain_period(fingerprint)) for table, fingerprint in captures}
     for table, period in changes:
         if period is None:

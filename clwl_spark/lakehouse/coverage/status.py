@@ -81,7 +81,15 @@ def status_periods(context: Context) -> Iterator[SourcePeriod]:
     whole = [capture for capture in captures if capture.snapshot_id not in histories]
     periods = list(_periods_of_whole_captures(context, whole, rows_by_snapshot))
     yield from _with_stopped_files(context, periods, whole)
-    by_table = group_by(chain.from_iterable(histories.values()), itemgetter(c.TABLE))
+    repeated = (
+        row | {c.SNAPSHOT_ID: capture.snapshot_id}
+        for capture in captures
+        if capture.snapshot_id in histories
+        for repeat in capture.repeats
+        for row in repeat.records
+        if row[c.TABLE] in STATUS_TABLES
+    )
+    by_table = group_by(chain(*histories.values(), repeated), itemgetter(c.TABLE))
     # Both tables can cover the same period.
     yield from {
         period
@@ -120,7 +128,7 @@ def _periods_of_whole_captures(
     for capture in captures:
         rows = rows_by_snapshot.get(capture.snapshot_id, ())
         renewed = polled[capture.snapshot_id] - _senders_of_older_tables(rows)
-        last_polls |= dict.fromkeys(renewed, capture.since)
+        last_polls |= dict.fromkeys(renewed, capture.times[-1])
         is_absence_stated = context.settings.status_lists_only_trouble or any(
             row["absence"] != Absence.UNKNOWN for row in rows
         )
@@ -148,12 +156,13 @@ def _with_stopped_files(
     by_sender = group_by(periods, attrgetter("source"))
     # With that setting, no file is due while no channel is in trouble.
     saves = {} if settings.status_lists_only_trouble else read_saves(context.lake)
+    capture_times = [time for capture in captures for time in capture.times]
     last_put = cache(partial(newest_put, context.lake))
     for qmgr in saves.keys() & by_sender.keys():
         own = by_sender.pop(qmgr)
         covered = times_of(period for period in own if not period.hole)
         holes: list[SourcePeriod] = []
-        for late, times in overdue_saves(saves[qmgr], captures, settings, last_put()):
+        for late, times in overdue_saves(saves[qmgr], capture_times, settings, last_put()):
             hole = _hole(qmgr, late.last, late.since, late.until, _REMEDY_OF_FILES)
             holes += hole.within(times & covered)
         yield from holes

@@ -8,7 +8,6 @@ from typing import Final
 
 import numpy as np
 
-from clwl_spark.lakehouse.coverage.captures import Capture
 from clwl_spark.lakehouse.coverage.pauses import (
     GIVEN_UP,
     RECENT,
@@ -29,7 +28,7 @@ _MOST_AHEAD_OF_UTC: Final = 14 * HOUR
 
 def overdue_saves(
     saves: Sequence[Save],
-    captures: Sequence[Capture],
+    capture_times: Sequence[datetime],
     settings: Settings,
     last_put: datetime | None,
 ) -> Iterator[tuple[Overdue, TimeRanges]]:
@@ -56,6 +55,6 @@ def overdue_saves(
             since += _MOST_BEHIND_UTC
             until -= _MOST_AHEAD_OF_UTC * (until < END)
         # A site may have gone back to saving the status only with its dumps.
-        position = bisect_left(captures, late.since + GIVEN_UP, key=attrgetter("since"))
-        given_up = to_epoch_micros(captures[position].since) if position < len(captures) else END
+        later = capture_times[bisect_left(capture_times, late.since + GIVEN_UP) :]
+        given_up = to_epoch_micros(later[0]) if later else END
         yield late, TimeRanges.of([(since, min(until, given_up))])

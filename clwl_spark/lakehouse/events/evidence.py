@@ -59,7 +59,11 @@ class Evidence:
         self._facts += events.between(period.start, period.end)
         capture = Network(Snapshot.of(lake, period.head.snapshot_id), {})
         following = None
-        if period.next:
+        if period.next and period.next.repeat:
+            following = capture
+            times = FactTimes.read(lake, period.next.repeat.name)
+            self._add_early_statuses(following, times)
+        elif period.next:
             following = Network(Snapshot.of(lake, period.next.snapshot_id), {})
             self._add_next_capture(lake, capture, following)
         self.estate = Estate(lake, capture.snapshot, self._facts)
@@ -79,13 +83,16 @@ class Evidence:
                 for event in self._facts
                 if not is_status_event(event) and not lacks_clusters(event)
             ]
-            both_times = (FactTimes.read(lake, capture.snapshot_id), times)
+            both_times = (FactTimes.read(lake, self._period.capture), times)
             pair = CapturePair(capture, following)
-            last_seen = partial(capture_time, lake, capture.snapshot_id)
+            last_seen = partial(capture_time, lake, self._period.capture)
             alterations = Alterations(pair, start, end, both_times, last_seen)
             changes, self._gaps = alterations.find(recorded)
             self._facts += changes
-        # Some statuses of the next capture were taken before it starts.
+        self._add_early_statuses(following, times)
+
+    def _add_early_statuses(self, following: Network, times: FactTimes) -> None:
+        """Add the statuses of the next capture that were taken before it starts."""
         if times.statuses:
             # They come first, so that an event of the same second outranks them.
             self._facts = [*_early_statuses(following, times, self._period), *self._facts]
@@ -141,7 +148,7 @@ def _events_since_status(lake: Lake, period: Period, events: Events) -> Sequence
     earlier = events.between(period.first_status, period.start)
     if not earlier:
         return []
-    times = FactTimes.read(lake, period.head.snapshot_id)
+    times = FactTimes.read(lake, period.capture)
     repeated = []
     for event in earlier:
         # There is no such time for an event without a channel, or if the status was taken at the

@@ -4,8 +4,8 @@ The *digest* is a hash that shows whether a period's timeline has to be built ag
 microseconds.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 from zlib import crc32
@@ -20,10 +20,11 @@ from clwl_spark.lakehouse.events.changes import is_status_event
 from clwl_spark.lakehouse.events.start_commands import resolve_starts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import current_versions
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat, repeats_by_snapshot, whole_records
 from clwl_spark.lakehouse.stored_snapshots.scrapes import ScrapedOutages, scraped_statuses
 from clwl_spark.mq.traffic.events import Origin
 from clwl_spark.mq.vocabulary import DEFAULT_STATUS
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.table_source import by_snapshot_id, column_tuples
 from clwl_spark.spark.materialize import once_per_block
@@ -37,10 +38,12 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import AT, ATTRIBUTES, ORIGIN
-from clwl_spark.tables.timestamps import LAST, to_epoch_micros
+from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 from clwl_spark.tables.topology import FIRST_STATUS, ZONES
 
 EVENT_TABLES: Final = (STATUS_EVENTS.name, CONFIG_EVENTS.name)
+NO_EVIDENCE: Final = "none"
+"""The digest of a period that needs neither a timeline nor a mark."""
 
 
 class Events:
@@ -134,12 +137,14 @@ class NextCapture(NamedTuple):
     Attributes:
         has_times: it has a row in `capture_times`.
         zones: that row's time zones as text, which a later ingest can correct.
+        repeat: it only repeats `snapshot_id`.
     """
 
     snapshot_id: str
     loaded_at: Any
     has_times: bool
     zones: str | None = None
+    repeat: Repeat | None = None
 
 
 class Period(NamedTuple):
@@ -150,6 +155,8 @@ class Period(NamedTuple):
         loaded_at: identifies its content.
         first_status: when its earliest channel status was taken.
         defined_at: if it is from a user's tables, when each table of definitions was captured.
+        repeats: the later captures that equal it, which divide it into `parts`.
+        repeat: the one with which it begins, if it is such a part.
     """
 
     head: SnapshotHead
@@ -160,6 +167,37 @@ class Period(NamedTuple):
     first_status: int = 0
     next: NextCapture | None = None
     defined_at: Mapping[str, int] = MappingProxyType({})
+    repeats: Sequence[Repeat] = ()
+    repeat: Repeat | None = None
+
+    @property
+    def capture(self) -> str:
+        """The name of the snapshot or repeat with which it begins."""
+        return self.repeat.name if self.repeat else self.head.snapshot_id
+
+    @property
+    def last_capture(self) -> int:
+        return self.repeats[-1].valid_from if self.repeats else self.start
+
+    def parts(self, lake: Lake, since: int = FIRST) -> Iterator["Period"]:
+        """Yield the periods from a time on that there would be if each repeat had a snapshot."""
+        part = self._replace(repeats=())
+        for repeat, records in zip(self.repeats, whole_records(lake, self.repeats), strict=True):
+            start = repeat.valid_from
+            if start < since:
+                continue
+            following = NextCapture(repeat.snapshot_id, None, has_times=False, repeat=repeat)
+            if part.start >= since:
+                yield part._replace(end=start, next=following)
+            first_status = (repeat.times or {}).get(FIRST_STATUS) or repeat.start
+            part = part._replace(
+                start=start,
+                inherited_from=start,
+                first_status=to_epoch_micros(first_status),
+                defined_at=_definition_times_of(records),
+                repeat=repeat,
+            )
+        yield part
 
     @property
     def is_skipped(self) -> bool:
@@ -171,6 +209,25 @@ class Period(NamedTuple):
 
         Lakes store it in `event_marks`, so another format would rebuild all their timelines.
         """
+        digest = self._digest_of_evidence(events)
+        if digest == NO_EVIDENCE or not self.repeats:
+            return digest
+        return f"{digest} | {self._digest_up_to(self.last_capture, events)}"
+
+    def settled_until(self, digest: str, events: Events) -> int:
+        """Return the repeat up to which a timeline with an older digest is right; else FIRST."""
+        _, _, earlier_part = digest.partition(" | ")
+        time = int(earlier_part.split()[0]) if earlier_part else FIRST
+        is_repeat = any(repeat.valid_from == time for repeat in self.repeats)
+        return time if is_repeat and earlier_part == self._digest_up_to(time, events) else FIRST
+
+    def _digest_up_to(self, time: int, events: Events) -> str:
+        repeats = [repeat for repeat in self.repeats if repeat.valid_from <= time]
+        last_written = max(repeat.loaded_at for repeat in repeats).timestamp()
+        earlier = self._replace(end=time, next=None, repeats=()).digest(events)
+        return f"{time} {len(repeats)} {last_written} {earlier}"
+
+    def _digest_of_evidence(self, events: Events) -> str:
         # Earlier events count too if the snapshot's statuses or definitions are older than it.
         since = min(self.inherited_from, self.first_status, *self.defined_at.values())
         # This is 0 if there are no events.
@@ -186,8 +243,7 @@ class Period(NamedTuple):
             if following.zones:
                 digest += f" {crc32(following.zones.encode()):x}"
             return digest
-        # "none" is also what a snapshot without a mark counts as, so it needs no timeline.
-        return digest if events_hash else "none"
+        return digest if events_hash else NO_EVIDENCE
 
 
 def snapshot_periods(lake: Lake) -> dict[str, Period]:
@@ -198,6 +254,7 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
     dated = lake.in_memory(CAPTURE_TIMES.name, names=(c.SNAPSHOT_ID, FIRST_STATUS, ZONES))
     capture_times = by_snapshot_id(dated)
     defined_at = _definition_times(lake)
+    repeats = repeats_by_snapshot(lake)
 
     # If C is based on B, and B on A, all three inherit from A's start.
     inherited_from: dict[str | None, int] = {}
@@ -226,7 +283,9 @@ def snapshot_periods(lake: Lake) -> dict[str, Period]:
             loaded_at,
             first_status,
             following,
-            defined_at[name],
+            defined_at.get(name, {}),
+            # A repeat after the end is about to be restored.
+            [repeat for repeat in repeats.get(name, ()) if start < repeat.valid_from < end],
         )
         end = start
         following = NextCapture(name, loaded_at, has_times=bool(times), zones=times.get(ZONES))
@@ -238,10 +297,17 @@ def _definition_times(lake: Lake) -> dict[str, dict[str, int]]:
 
     These times matter only for configuration events, so they are not read if the lake has none.
     """
-    times: dict[str, dict[str, int]] = defaultdict(dict)
-    if lake.exists(CONFIG_EVENTS.name):
-        columns = (c.SNAPSHOT_ID, c.TABLE, "captured_at")
-        for row in lake.in_memory(TABLE_CAPTURES.name, names=columns).to_pylist():
-            if row[c.TABLE] not in STATUS_TABLES:
-                times[row[c.SNAPSHOT_ID]][row[c.TABLE]] = to_epoch_micros(row["captured_at"])
-    return times
+    if not lake.exists(CONFIG_EVENTS.name):
+        return {}
+    columns = (c.SNAPSHOT_ID, c.TABLE, "captured_at")
+    records = lake.in_memory(TABLE_CAPTURES.name, names=columns).to_pylist()
+    by_snapshot = group_by(records, itemgetter(c.SNAPSHOT_ID))
+    return {name: _definition_times_of(rows) for name, rows in by_snapshot.items()}
+
+
+def _definition_times_of(records: Iterable[Row]) -> dict[str, int]:
+    return {
+        row[c.TABLE]: to_epoch_micros(row["captured_at"])
+        for row in records
+        if row[c.TABLE] not in STATUS_TABLES
+    }

@@ -274,7 +274,10 @@ def _silent_senders(
     network = Network(Snapshot.of(lake, captures[-1].head.snapshot_id), {})
     events_of = _group_by_sender(network, chain.from_iterable(by_qmgr.values()))
     failures_of = _group_by_sender(network, failures)
-    not_idle_at = _times_not_idle(lake, captures)
+    with_events = chain.from_iterable((*events_of.values(), *failures_of.values()))
+    not_idle_at = _times_not_idle(
+        lake, captures, set(map(itemgetter(c.QMGR, c.CHANNEL), with_events))
+    )
     for sender in events_of | failures_of:
         events = events_of.get(sender, [])
         failed_starts = failures_of.get(sender, [])
@@ -332,22 +335,28 @@ def _sender(network: Network, qmgr: str, channel: str) -> Sender | None:
 
 
 def _times_not_idle(
-    lake: Lake, captures: Sequence[Period]
+    lake: Lake, captures: Sequence[Period], channels: set[tuple[str, str]]
 ) -> dict[tuple[str, str], list[datetime]]:
-    """Return the times at which a capture shows each channel in a status other than INACTIVE.
+    """Return the times at which a capture shows some channels in a status other than INACTIVE.
 
     The key is (queue manager, channel). The capture after the last of `captures` is included.
     """
     starts = {period.head.snapshot_id: period.start for period in captures}
     if captures[-1].next:
         starts[captures[-1].next.snapshot_id] = captures[-1].end
-    fact_times = {name: FactTimes.read(lake, name) for name in starts}
+    polls = {name: [(FactTimes.read(lake, name), start)] for name, start in starts.items()}
+    for period in captures:
+        for repeat in period.repeats:
+            polls[repeat.snapshot_id].append((FactTimes.of(repeat.times), repeat.valid_from))
     times = defaultdict(list)
     names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
     for table in STATUS_TABLES:
         statuses = lake.in_memory(table, c.SNAPSHOT_ID, list(starts), names=names)
         not_idle = statuses.filter(pc.field(c.STATUS) != DEFAULT_STATUS)
         for capture, qmgr, channel, _ in column_tuples(not_idle, *names):
-            taken_at = fact_times[capture].status_time(qmgr, channel) or starts[capture]
-            times[qmgr, channel].append(from_epoch_micros(taken_at))
+            if (qmgr, channel) in channels:
+                times[qmgr, channel] += [
+                    from_epoch_micros(fact_times.status_time(qmgr, channel) or start)
+                    for fact_times, start in polls[capture]
+                ]
     return times

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
+from operator import attrgetter, itemgetter
 from typing import Any
 
 import pyarrow as pa
@@ -24,6 +25,7 @@ from clwl_spark.lakehouse.events.evidence import Evidence
 from clwl_spark.lakehouse.events.gaps import OUTAGE_GAPS, Gap
 from clwl_spark.lakehouse.events.periods import (
     EVENT_TABLES,
+    NO_EVIDENCE,
     Events,
     Period,
     snapshot_periods,
@@ -35,6 +37,8 @@ from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import record_stale
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_repeats
 from clwl_spark.lakehouse.stored_snapshots.write import (
     TimelinePatch,
     forget_plans,
@@ -43,9 +47,10 @@ from clwl_spark.lakehouse.stored_snapshots.write import (
     write_timeline,
 )
 from clwl_spark.routing.arrow_rows import as_tuples
-from clwl_spark.rows import Row, without_keys, without_nulls
+from clwl_spark.rows import Row, group_by, without_keys, without_nulls
 from clwl_spark.snapshots.catalog import snapshot_catalog
-from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.snapshots.comparison import effective_values
+from clwl_spark.snapshots.table_source import column_tuples, select_rows
 from clwl_spark.tables import (
     CAPTURE_TIMES,
     EVENT_MARKS,
@@ -73,6 +78,7 @@ class TimelineUpdate:
         events: the events after the last patch that stays, each with whether its channel is known.
         senders: the (queue manager, remote queue manager, channel) of each CLUSSDR that has a
             status.
+        needed: the repeats that need snapshots, after which the timeline has to be planned again.
     """
 
     base: str
@@ -82,6 +88,7 @@ class TimelineUpdate:
     events: Sequence[tuple[Row, bool]]
     senders: set[tuple[str, str, str]]
     gaps: Sequence[Gap]
+    needed: Sequence[Repeat]
 
     def write(self, lake: Lake) -> None:
         """Replace the patches. The mark's digest comes last, so a killed update is repeated."""
@@ -132,28 +139,54 @@ def _first_put_to_meet(lake: Lake, gap: Gap) -> int:
 def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
     """Derive a snapshot's timeline from its events, and compare it with the stored one.
 
+    Each repeat begins with the snapshot's own rows, so the parts between them are derived
+    separately. Those whose evidence is the same as last time are left as they are.
+
     Raises:
         LakeStateError: another snapshot has the name of a new patch.
     """
     base = period.head.snapshot_id
-    evidence = Evidence(lake, period, events)
-    patches = []
+    since = _settled_until(lake, period, events)
+    patches: list[TimelinePatch] = []
     applied = []
-    for time, simultaneous in groupby(evidence.changes(), lambda event: event[AT]):
-        for event in simultaneous:
-            is_known = evidence.estate.apply(event)
-            applied.append((event, is_known))
-        # A cluster channel's routine start or end makes no snapshot, and joins the next one.
-        if changes := evidence.estate.pop_changes():
-            patches.append(TimelinePatch(f"{base}@{format_timestamp(time)}", time, changes))
+    senders = set()
+    gaps = _gaps_before(lake, base, since)
+    needed = []
+    for part in period.parts(lake, since):
+        if period.repeats and part.digest(events) == NO_EVIDENCE:
+            continue
+        evidence = Evidence(lake, part, events)
+        own_patches = []
+        for time, simultaneous in groupby(evidence.changes(), lambda event: event[AT]):
+            for event in simultaneous:
+                is_known = evidence.estate.apply(event)
+                applied.append((event, is_known))
+            # A cluster channel's routine start or end makes no snapshot, and joins the next one.
+            if changes := evidence.estate.pop_changes():
+                own_patches.append(TimelinePatch(f"{base}@{format_timestamp(time)}", time, changes))
+        own_gaps = evidence.gaps()
+        repeat = part.next.repeat if part.next else None
+        # A repeat has to have a snapshot if it ends a gap, or undoes what events have changed.
+        if repeat and (
+            any(gap.until == repeat.start for gap in own_gaps)
+            or not _cancel_out(lake, base, own_patches)
+        ):
+            needed.append(repeat)
+        patches += own_patches
+        gaps += own_gaps
+        senders |= evidence.estate.statuses.senders
 
     # The patches are kept up to the first one that differs, and only the events after the last kept
     # patch are reported.
-    stored = stored_patches(lake, base)
-    unchanged = _count_unchanged(lake, period, stored, patches)
+    all_stored = snapshot_catalog(lake).refs_for(stored_patches(lake, base))
+    stored = [ref.snapshot_id for ref in all_stored if ref.valid_from >= since]
+    unchanged = 0
+    if stored and not _is_of_other_base(lake, period, all_stored[0].snapshot_id):
+        unchanged = _count_unchanged(lake, stored, patches)
     kept = patches[:unchanged]
     added = patches[unchanged:]
-    require_unused_names(lake, (new for new in added if new.snapshot_id not in stored))
+    if not needed:
+        require_unused_names(lake, (new for new in added if new.snapshot_id not in stored))
     after_kept = [
         (event, is_known)
         for event, is_known in applied
@@ -165,25 +198,59 @@ def plan_timeline(lake: Lake, period: Period, events: Events) -> TimelineUpdate:
         removed=stored[unchanged:],
         added=added,
         events=after_kept,
-        senders=evidence.estate.statuses.senders,
-        gaps=evidence.gaps(),
+        senders=senders,
+        gaps=gaps,
+        needed=needed,
     )
 
 
-def _count_unchanged(
-    lake: Lake, period: Period, stored: Sequence[str], patches: Sequence[TimelinePatch]
-) -> int:
+def _settled_until(lake: Lake, period: Period, events: Events) -> int:
+    """Return the repeat before which a timeline need not or must not change; else FIRST."""
+    if not period.repeats:
+        return FIRST
+    # The puts before the horizon cannot be routed again.
+    oldest = horizon(lake)
+    expired = [repeat.valid_from for repeat in period.repeats if oldest and repeat.start <= oldest]
+    mark = _read_marks(lake).get(period.head.snapshot_id, "")
+    return max([period.settled_until(mark, events), *expired])
+
+
+def _gaps_before(lake: Lake, base: str, time: int) -> list[Gap]:
+    rows = lake.in_memory(TIMELINE_GAPS.name, c.SNAPSHOT_ID, [base]).drop_columns(c.SNAPSHOT_ID)
+    gaps = map(Gap._make, column_tuples(rows, *rows.column_names))
+    return [gap for gap in gaps if gap.until and to_epoch_micros(gap.until) <= time]
+
+
+def _cancel_out(lake: Lake, base: str, patches: Sequence[TimelinePatch]) -> bool:
+    """Return whether a snapshot has its own rows again after some patches."""
+    last_changes = {(each.table, each.key): each for patch in patches for each in patch.changes}
+    for table, changes in group_by(last_changes.values(), attrgetter("table")).items():
+        comparison = effective_values(table, counts=True)
+        key_of = itemgetter(*comparison.keys)
+        qmgrs = sorted({change.row[c.QMGR] for change in changes})
+        rows = select_rows(lake.in_memory(table, c.SNAPSHOT_ID, [base]), c.QMGR, qmgrs)
+        own_rows = {key_of(row): row for row in rows.to_pylist()}
+        for change in changes:
+            own = own_rows.get(key_of(change.row))
+            if (own is None) != (change.change == REMOVED):
+                return False
+            if own is not None and comparison.differing(own, change.row):
+                return False
+    return True
+
+
+def _is_of_other_base(lake: Lake, period: Period, first_patch: str) -> bool:
+    """Return whether a timeline's base has been ingested again since it was stored."""
+    (head,) = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [first_patch])
+    return bool(head[c.BASE_LOADED_AT] != period.loaded_at)
+
+
+def _count_unchanged(lake: Lake, stored: Sequence[str], patches: Sequence[TimelinePatch]) -> int:
     """Count the patches at the start of a timeline that are already stored with the same changes.
 
     `stored` has the names of the stored patches, and `patches` are the newly derived ones. Both are
     in order.
     """
-    if not stored:
-        return 0
-    first_patch = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, stored[:1])[0]
-    if first_patch[c.BASE_LOADED_AT] != period.loaded_at:  # The base was ingested again.
-        return 0
-
     changes: dict[str, dict[tuple[str, str], Row]] = defaultdict(dict)
     for row in lake.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, stored).to_pylist():
         values = json.loads(row[ROW_VALUES] or "{}")
@@ -233,6 +300,10 @@ def _newest_put(lake: Lake) -> int:
     return int(newest or LAST)  # Without a time, any put may be routed.
 
 
+def _read_marks(lake: Lake) -> dict[str, str]:
+    return dict(column_tuples(lake.in_memory(EVENT_MARKS.name), c.SNAPSHOT_ID, EVENTS_DIGEST))
+
+
 def _write_mark(lake: Lake, snapshot_id: str, digest: str) -> None:
     row = lake.arrow_rows(EVENT_MARKS.name, [(snapshot_id, 0, digest)])
     lake.replace(EVENT_MARKS.name, row, c.SNAPSHOT_ID, [snapshot_id])
@@ -247,13 +318,16 @@ def update_timelines(lake: Lake) -> list[TimelineUpdate]:
         return []
     events = stored_events(lake)
     updates = []
+    needed: list[Repeat] = []
     for period in _outdated(lake, events):
         update = plan_timeline(lake, period, events)
+        needed += update.needed
         may_remove_patches_in_use = update.removed and is_running(lake)
-        if not may_remove_patches_in_use:
+        if not (update.needed or may_remove_patches_in_use):
             update.write(lake)
             updates.append(update)
-    return updates
+    restore_repeats(lake, needed)
+    return updates + update_timelines(lake) if needed else updates
 
 
 def _has_evidence(lake: Lake) -> bool:
@@ -268,17 +342,20 @@ def unapplied_since(lake: Lake) -> int | None:
     """
     if not _has_evidence(lake):
         return None
-    outdated = _outdated(lake, stored_events(lake))
-    return min((period.start for period in outdated if not period.is_skipped), default=None)
+    events = stored_events(lake)
+    starts = (
+        max(period.start, _settled_until(lake, period, events))
+        for period in _outdated(lake, events)
+        if not period.is_skipped
+    )
+    return min(starts, default=None)
 
 
 def _outdated(lake: Lake, events: Events) -> Iterator[Period]:
     """Yield the period of each timeline whose mark does not match its events."""
-    marks = dict(column_tuples(lake.in_memory(EVENT_MARKS.name), c.SNAPSHOT_ID, EVENTS_DIGEST))
+    marks = _read_marks(lake)
     for name, period in snapshot_periods(lake).items():
-        # "none" is the digest of a period without evidence, which needs neither a timeline nor a
-        # mark.
-        digest = marks.get(name, "none")
+        digest = marks.get(name, NO_EVIDENCE)
         is_up_to_date = digest == period.digest(events)
         if is_up_to_date or period.head.being_written:  # The latter is still being ingested.
             continue

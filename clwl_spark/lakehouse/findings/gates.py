@@ -11,9 +11,9 @@ from clwl_spark.lakehouse.findings.marks import mark_due
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.repeats import with_repeats
 from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import group_by, pick
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables import GATE_FINDINGS
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
@@ -48,8 +48,7 @@ def read_gate_findings(lake: Lake) -> list[StoredFinding]:
     ]
     if not any(each.snapshot_id for each in stored):
         return stored
-    heads = snapshot_catalog(lake, or_empty=True).ordered
-    current = {"", *(head.snapshot_id for head in heads if not head.replaced_by)}
+    current = {"", *(head.snapshot_id for head in with_repeats(lake) if not head.replaced_by)}
     return [each for each in stored if each.snapshot_id in current]
 
 

@@ -8,6 +8,7 @@ from typing import Final
 from clwl_spark.lakehouse.ingest.archive_index import SkippedCapture
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats
 from clwl_spark.snapshots.archive.documents import Document, Kind
 from clwl_spark.snapshots.archive.grouping import Entry, dumps_among
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -75,4 +76,5 @@ def _dump_times(lake: Lake) -> set[datetime]:
         if head.base is None and head.snapshot_id not in logged
     ]
     logged_times = log["captured_at"].drop_null().unique().to_pylist()
-    return {*logged_times, *map(start_of, plain)}
+    repeated = (row["captured_at"] for repeat in read_repeats(lake) for row in repeat.log)
+    return {*logged_times, *repeated, *map(start_of, plain)}

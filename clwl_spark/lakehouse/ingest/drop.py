@@ -15,6 +15,8 @@ from clwl_spark.lakehouse.stored_snapshots.listing import (
     derived_snapshots,
     run_snapshots,
 )
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat, write_repeats
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_repeats_of
 from clwl_spark.lakehouse.stored_snapshots.write import (
     DROPPED,
     first_used,
@@ -50,11 +52,15 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
 
     Those keep their rows. The results of messages routed with it are marked as out of date. Its
     stored routes stay, because those results refer to them until `clwl restate` replaces them. An
-    interrupted drop can be retried.
+    interrupted drop can be retried. Its first repeat becomes a snapshot. Given a repeat's name,
+    only that capture is forgotten.
 
     Raises:
         LakeStateError: a timeline follows it, or an unfinished run is using it.
     """
+    if repeat := find_repeat(lake, snapshot_id):
+        write_repeats(lake, (), removed=[repeat])
+        return []
     require_snapshots(lake, snapshot_id)
     # Patches that clwl has derived from it are dropped with it. Any others prevent the drop.
     patches = [patch for patch, base in automatic_patches(lake).items() if base == snapshot_id]
@@ -67,6 +73,7 @@ def drop_snapshot(lake: Lake, snapshot_id: str) -> list[str]:
             f"an unfinished routing run in {lake.root} is using snapshot '{snapshot_id}'; "
             "nothing was deleted. Run `clwl route` to finish it first."
         )
+    restore_repeats_of(lake, snapshot_id)
     remove_patches(lake, patches)
     stale_since = _stale_since(lake, snapshot_id)
     if stale_since is not None:

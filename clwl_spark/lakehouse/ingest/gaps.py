@@ -27,6 +27,7 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import (
     gap_states,
     read_log,
 )
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat
 from clwl_spark.mq.read.captures import SCRIPT
 from clwl_spark.mq.read.rows import TEMPORARY_NAMES
 from clwl_spark.settings import Settings
@@ -129,15 +130,16 @@ class Previous:
     log: Mapping[str, QmgrCapture] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, source: TableSource, head: SnapshotHead) -> Self:
-        """Open a stored snapshot. Each table is read when it is first needed."""
+    def of(cls, source: TableSource, head: SnapshotHead, repeat: Repeat | None = None) -> Self:
+        """Open a stored snapshot, or a `repeat`. Each table is read when it is first needed."""
+        snapshot_id = repeat.snapshot_id if repeat else head.snapshot_id
 
         @cache
         def table(name: str) -> pa.Table:
-            return source.in_memory(name, c.SNAPSHOT_ID, [head.snapshot_id])
+            return source.in_memory(name, c.SNAPSHOT_ID, [snapshot_id])
 
         start = from_epoch_micros(head.valid_from or 0)
-        return cls(head.snapshot_id, start, table, read_log(source, head.snapshot_id))
+        return cls(snapshot_id, start, table, read_log(source, head.snapshot_id))
 
     @cached_property
     def defined(self) -> set[str]:

@@ -23,6 +23,8 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import QmgrCapture
 from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, files_time, usable_start
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes, find_fact_times
 from clwl_spark.lakehouse.stored_snapshots.listing import derived_snapshots, has_base_changed
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_repeats_of
 from clwl_spark.lakehouse.stored_snapshots.write import (
     DROPPED,
     SnapshotRow,
@@ -134,6 +136,7 @@ class IngestSummary:
         notes: how the files were applied, and what was assumed.
         captures: the queue managers whose capture is not complete.
         earlier_snapshots: those that `daily` has stored for an archive's earlier captures.
+        repeat: the capture's own name, if it only repeats the snapshot `snapshot_id`.
     """
 
     snapshot_id: str
@@ -151,6 +154,12 @@ class IngestSummary:
     notes: tuple[str, ...] = ()
     captures: tuple[QmgrCapture, ...] = ()
     earlier_snapshots: tuple[str, ...] = ()
+    repeat: str | None = None
+
+    @property
+    def capture(self) -> str:
+        """The name of the capture's own snapshot or repeat."""
+        return self.repeat or self.snapshot_id
 
     @classmethod
     def of(cls, snapshot_id: str, sources: Sources, content: SnapshotContent) -> Self:
@@ -189,6 +198,7 @@ class IngestSummary:
             "notes": list(self.notes),
             "captures": json_list(self.captures),
             "earlier_snapshots": list(self.earlier_snapshots),
+            "repeat": self.repeat,
         }
 
 
@@ -380,6 +390,8 @@ def _write(context: _Ingest, reading: _Reading, valid_from: datetime | None) -> 
         options.fact_times, context.sources, reading.content.tables, head.valid_from
     )
 
+    if context.old and is_changed and not first_used(lake, frozenset([snapshot_id])):
+        restore_repeats_of(lake, snapshot_id)
     # Repeating an ingest must not restate the day before it, unless it supplies the zone.
     if context.old is None or (is_changed and not first_used(lake, frozenset([snapshot_id]))):
         find_times().write(lake, snapshot_id)
@@ -409,8 +421,13 @@ def _start_at_capture(context: _Ingest) -> Start:
 
 
 def starts_from(lake: Lake, sources: Sources, snapshot_id: str) -> dict[str, datetime]:
-    """Return the starts of the other valid snapshots that were ingested from the same paths."""
-    return {
+    """Return the starts of the other valid captures that were ingested from the same paths."""
+    of_repeats = {
+        repeat.name: repeat.start
+        for repeat in read_repeats(lake)
+        if repeat.source == sources.named and repeat.name != snapshot_id
+    }
+    return of_repeats | {
         row[c.SNAPSHOT_ID]: row[c.VALID_FROM]
         for row in lake.in_memory(SNAPSHOTS.name, c.SOURCE, [sources.named]).to_pylist()
         if row[c.SNAPSHOT_ID] != snapshot_id and row[c.STATUS] == SnapshotStatus.VALID

@@ -22,6 +22,8 @@ from clwl_spark.lakehouse.ingest.whole_capture import write_revision
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import read_log
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.repeats import repeats_by_snapshot, snapshot_of_capture
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_displaced, restore_repeats
 from clwl_spark.rows import pick, without_keys
 from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
 from clwl_spark.snapshots.comparison import WRITABLE
@@ -37,6 +39,8 @@ def renew_kept_statuses(lake: Lake, policy: GapPolicy, after: str | None = None)
 
     Only those `after` a snapshot are checked, if one is given.
     """
+    restore_displaced(lake)
+    after = after and snapshot_of_capture(lake, after)
     catalog = snapshot_catalog(lake)
     heads = [head for head in catalog.valid if head.changed_tables is None and not head.is_copy]
     since = start_of(catalog.head(after)) if after in catalog.names else None
@@ -53,6 +57,11 @@ def renew_kept_statuses(lake: Lake, policy: GapPolicy, after: str | None = None)
         has_outage = head.snapshot_id in with_outage
         is_revised = (follows_outage or has_outage) and _revise(lake, head, policy)
         follows_outage = has_outage or is_revised
+        if is_revised and (repeats := repeats_by_snapshot(lake).get(head.snapshot_id)):
+            # Its repeats lack the kept status too, and need snapshots before they can get it.
+            restore_repeats(lake, repeats)
+            renew_kept_statuses(lake, policy, after)
+            return
 
 
 def _revise(lake: Lake, head: SnapshotHead, policy: GapPolicy) -> bool:

@@ -17,8 +17,9 @@ from clwl_spark.lakehouse.stored_snapshots.capture_time import files_time
 from clwl_spark.lakehouse.stored_snapshots.clocks import parse_zone
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
 from clwl_spark.lakehouse.stored_snapshots.listing import automatic_patches
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat, with_repeats
 from clwl_spark.snapshots.capture_files import CaptureFiles
-from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.tables import SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -59,16 +60,16 @@ def find_misdated(lake: Lake, sources: Sources, zone: tzinfo) -> list[Misdated]:
     if captured is None or not captured.is_stated:
         return []
 
-    heads = snapshot_catalog(lake).ordered
+    heads = with_repeats(lake)
     # The snapshots that clwl has derived from events are dropped with their base.
     patches = automatic_patches(lake)
     bases = {head.base for head in heads if head.snapshot_id not in patches}
     misdated = []
-    for head in snapshot_catalog(lake).valid:
+    for head in heads:
         start = start_of(head)
         may_be_zone_error = start != captured.time and abs(start - captured.time) <= _LARGEST_ERROR
         # A snapshot with a base is not a capture.
-        if head.base or not may_be_zone_error:
+        if head.base or not (head.is_valid and may_be_zone_error):
             continue
         stored_zone = FactTimes.read(lake, head.snapshot_id).time_zone
         is_misread = stored_zone != str(zone) and _reads_as(sources, stored_zone, start)
@@ -100,9 +101,11 @@ def _has_only(lake: Lake, snapshot_id: str, sources: Sources) -> bool:
     Only then can it be dropped and stored again from them without losing anything. A dump may have
     been renamed or corrected since.
     """
-    (row,) = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    repeat = find_repeat(lake, snapshot_id)
+    rows = lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [snapshot_id])
+    source = repeat.source if repeat else rows[0][c.SOURCE]
     # `source` lists the places that were ingested, separated by semicolons.
-    is_extended = len(row[c.SOURCE].split("; ")) > len(sources.named.split("; "))
+    is_extended = len(source.split("; ")) > len(sources.named.split("; "))
     # Without parsed files, `main` has only the dumps, by queue manager.
     dumps = CaptureFiles.of(sources, (), None).main
     log = read_log(lake, snapshot_id)

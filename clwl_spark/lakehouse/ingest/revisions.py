@@ -20,10 +20,11 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import (
     read_log,
     retired_by_user,
 )
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat, with_repeats
 from clwl_spark.mq.read.records import DISPUTES
 from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.snapshots.capture_files import CaptureFiles
-from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.tables import INGEST_REJECTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros
@@ -48,8 +49,8 @@ class Revisions:
 
     @cached_property
     def _heads(self) -> Sequence[SnapshotHead]:
-        """The captures in order. Patches are left out, because later loads add some."""
-        heads = snapshot_catalog(self.lake, or_empty=True).ordered
+        """The captures in order, with the repeats. Patches are left out, as loads add some."""
+        heads = with_repeats(self.lake)
         # A copy only serves the puts before the first capture. `changed_tables` is set for a patch.
         return [
             head
@@ -124,7 +125,7 @@ class Revisions:
         for head in reversed(self._heads):
             if head.status != SnapshotStatus.VALID or start_of(head) > start:
                 continue
-            previous = Previous.of(self.lake, head)
+            previous = Previous.of(self.lake, head, find_repeat(self.lake, head.snapshot_id))
             # An attempt that retired a queue manager lacks its definitions. Only an older snapshot
             # can supply them, if the user takes that decision back.
             retired = retired_by_user(previous.log.values())

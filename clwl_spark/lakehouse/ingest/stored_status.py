@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, FactTimes
+from clwl_spark.lakehouse.stored_snapshots.repeats import snapshot_of_capture
 from clwl_spark.logs import ignore_progress
 from clwl_spark.mq.read.texts import FileReading, parse_file
 from clwl_spark.rows import Row
@@ -93,7 +94,8 @@ def find_lost_status(lake: Lake, head: SnapshotHead, sources: Sources) -> KeptSt
 
     The result is None if storing the capture again from these files would lose nothing.
     """
-    stored = lake.tables_of(head.snapshot_id, _TABLES)
+    snapshot_id = snapshot_of_capture(lake, head.snapshot_id)
+    stored = lake.tables_of(snapshot_id, _TABLES)
     lost = _displays(stored)
     # The files are parsed only if the snapshot has some output to lose.
     if lost:
@@ -108,8 +110,8 @@ def find_lost_status(lake: Lake, head: SnapshotHead, sources: Sources) -> KeptSt
         for qmgr, subject in lost
         if subject == "CHSTATUS"
     }
-    kept = list(_as_readings(stored, lost, head.snapshot_id))
-    return KeptStatus(head.snapshot_id, kept, channel_times)
+    kept = list(_as_readings(stored, lost, snapshot_id))
+    return KeptStatus(snapshot_id, kept, channel_times)
 
 
 def _as_readings(tables: Tables, displays: set[Display], snapshot_id: str) -> Iterator[FileReading]:

@@ -12,8 +12,8 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import asdict, replace
-from datetime import datetime
+from dataclasses import replace
+from datetime import UTC, datetime
 from functools import lru_cache
 from itertools import zip_longest
 from operator import itemgetter
@@ -36,36 +36,44 @@ from clwl_spark.lakehouse.ingest.table_states import (
     TableCapture,
 )
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.batches import NewSnapshot, write_snapshots
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, log_rows
 from clwl_spark.lakehouse.stored_snapshots.fact_times import OTHER_CHANNELS, FactTimes
-from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow, commit_snapshots
+from clwl_spark.lakehouse.stored_snapshots.repeats import (
+    Repeat,
+    can_be_repeated,
+    repeats_by_snapshot,
+    whole_records,
+    write_repeats,
+)
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_displaced
 from clwl_spark.logs import OnProgress
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT
 from clwl_spark.snapshots.from_frames import in_snapshot
-from clwl_spark.snapshots.inspection import Inspection
 from clwl_spark.snapshots.qmgr_rows import row_owners
-from clwl_spark.snapshots.reading import ON_DEMAND, Tables, as_table
+from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.snapshots.table_values import complete_snapshot
-from clwl_spark.spark.materialize import frame_at_hand
-from clwl_spark.tables import CAPTURE_LOG, CAPTURE_TIMES, SNAPSHOTS, STATUS_TABLES, TABLE_CAPTURES
+from clwl_spark.tables import CAPTURE_LOG, STATUS_TABLES, TABLE_CAPTURES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import to_epoch_micros
 
 _COMPLETE: Final = CaptureState.COMPLETE
-_ROWS_AT_ONCE: Final = 500_000
-"""A backfill writes many snapshots with each commit, up to this size."""
 
 
 class TableSnapshot(NamedTuple):
-    """A state as a snapshot, with its rows of `table_captures` and `capture_log`."""
+    """A state as a snapshot, with its rows of `table_captures` and `capture_log`.
+
+    If it `repeats` an earlier snapshot, it is only recorded under its name (S12).
+    """
 
     snapshot_id: str
     state: State
     records: list[Row]
     log: list[QmgrCapture]
     times: FactTimes = FactTimes()
+    repeats: str | None = None
 
     @property
     def start(self) -> datetime:
@@ -73,11 +81,12 @@ class TableSnapshot(NamedTuple):
 
 
 class _Stored(NamedTuple):
-    """A stored snapshot, its rows of `table_captures`, and its incomplete queue managers."""
+    """A stored snapshot or repeat, with its records and its incomplete queue managers."""
 
     snapshot_id: str
     records: list[Row]
     incomplete: Mapping[str, QmgrCapture]
+    repeat: Repeat | None = None
 
     def has_content_of(self, snapshot: TableSnapshot) -> bool:
         """Return whether a snapshot would have the same rows and the same gaps."""
@@ -100,6 +109,12 @@ def _cells(records: Sequence[Row], columns: Sequence[str]) -> set[tuple[object, 
 def parts_text(parts: Mapping[str, Part]) -> str:
     """Return the column `parts` of `table_captures`."""
     return json.dumps({qmgr: part.digest for qmgr, part in parts.items()}, sort_keys=True)
+
+
+@lru_cache(maxsize=len(CONTENT))
+def _stored_parts(text: str, snapshot_id: str) -> Mapping[str, Part]:
+    """Parse the column `parts`. A snapshot's repeats mostly have the same text."""
+    return {qmgr: Part(digest, stored_in=snapshot_id) for qmgr, digest in json.loads(text).items()}
 
 
 class SnapshotPlan(NamedTuple):
@@ -133,14 +148,28 @@ def _rows_of(
 
 def _assemble(snapshot: TableSnapshot, stored_rows: Callable[[str, str], pa.Table]) -> Tables:
     """Collect a snapshot's tables from the parts that hold."""
-    pieces = {table: [as_table(table, ())] for table in CONTENT}
+    return complete_snapshot({table: _table_of(snapshot, table, stored_rows) for table in CONTENT})
+
+
+def _table_of(
+    snapshot: TableSnapshot, table: str, stored_rows: Callable[[str, str], pa.Table]
+) -> pa.Table:
+    pieces = [as_table(table, ())]
+    schema = pieces[0].schema
     for capture, qmgrs in snapshot.state.holding.items():
-        schema = pieces[capture.table][0].schema
-        for rows in _rows_of(capture, qmgrs, stored_rows):
+        for rows in _rows_of(capture, qmgrs, stored_rows) if capture.table == table else ():
             named = in_snapshot(rows, snapshot.snapshot_id)
-            pieces[capture.table].append(named.select(schema.names).cast(schema))
-    tables = {table: pa.concat_tables(rows) for table, rows in pieces.items()}
-    return complete_snapshot(tables)
+            pieces.append(named.select(schema.names).cast(schema))
+    return pa.concat_tables(pieces)
+
+
+def _content_of(state: State) -> set[tuple[object, ...]]:
+    """Return what is equal for states with the same rows, from tables that are read alike."""
+    content: set[tuple[object, ...]] = set()
+    for capture, qmgrs in state.holding.items():
+        content.add((capture.table, bool(capture.fingerprint), capture.absence))
+        content.update((capture.table, qmgr, capture.parts[qmgr].digest) for qmgr in qmgrs)
+    return content
 
 
 def _records(state: State, origins: Mapping[TableCapture, str]) -> list[Row]:
@@ -184,6 +213,7 @@ class StoredTables:
 
     def __init__(self, lake: Lake) -> None:
         self._lake = lake
+        restore_displaced(lake)
         catalog = snapshot_catalog(lake, or_empty=True)
         self._names = catalog.names
         records = lake.in_memory(TABLE_CAPTURES.name).to_pylist()
@@ -202,13 +232,20 @@ class StoredTables:
 
         self.histories: Histories = defaultdict(dict)
         self._snapshots: dict[datetime, _Stored] = {}
+        repeats = repeats_by_snapshot(lake)
         for start, name in latest.items():
             self._snapshots[start] = _Stored(name, self._rows_by_snapshot[name], incomplete[name])
-            self._add_captures(name)
+            self._add_captures(self._rows_by_snapshot[name], name, name)
+            series = repeats.get(name, [])
+            for repeat, whole in zip(series, whole_records(lake, series), strict=True):
+                self._snapshots[repeat.start] = _Stored(repeat.name, whole, {}, repeat)
+                self._add_captures(repeat.records, repeat.name, name)
+        self._repeatable: dict[str, bool] = {}
         self._stored_rows = lru_cache(maxsize=4 * len(CONTENT))(self._read_rows)
 
-    def _add_captures(self, snapshot_id: str) -> None:
-        for row in self._rows_by_snapshot[snapshot_id]:
+    def _add_captures(self, records: Sequence[Row], name: str, snapshot_id: str) -> None:
+        """Add the captures of a snapshot or repeat, whose rows are those of `snapshot_id`."""
+        for row in records:
             # A capture that was carried over belongs to an earlier snapshot, and only that one adds
             # it to the history. So dropping that snapshot removes a wrong capture from the later
             # ones too.
@@ -216,11 +253,10 @@ class StoredTables:
                 continue
             table = row[c.TABLE]
             time = row["captured_at"]
-            digests = json.loads(row["parts"])
-            parts = {qmgr: Part(digest, stored_in=snapshot_id) for qmgr, digest in digests.items()}
+            parts = _stored_parts(row["parts"], snapshot_id)
             absence = Absence(row["absence"])
             self.histories[table][time] = TableCapture(
-                table, time, row["fingerprint"], row["digest"], parts, absence, snapshot_id
+                table, time, row["fingerprint"], row["digest"], parts, absence, name
             )
 
     def _read_rows(self, table: str, snapshot_id: str) -> pa.Table:
@@ -237,6 +273,8 @@ class StoredTables:
         names: Mapping[datetime, str],
         dating: Callable[[State], FactTimes],
         expired_until: datetime | None,
+        *,
+        named_start: datetime | None,
     ) -> SnapshotPlan:
         """Work out which snapshots the histories give, and which of those the lake still lacks.
 
@@ -246,9 +284,10 @@ class StoredTables:
             dating: returns the time zones of a snapshot whose changes were made at some time before
                 its start (SEMANTICS S6).
             expired_until: the puts before it cannot be routed again, so they need no new snapshot.
+            named_start: the start of a snapshot that the user has named, which is never a repeat.
         """
         plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
-        taken = set(self._names)
+        taken = {*self._names, *(stored.snapshot_id for stored in self._snapshots.values())}
         origins: dict[TableCapture, str] = {}
         logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
         export_ends = {
@@ -258,27 +297,69 @@ class StoredTables:
             if record["captured_at"] == start and record[c.TABLE] not in MOMENTARY_TABLES
         }
 
+        # This is the last state that has a snapshot, which the next ones may repeat.
+        last = None
         states = list(Replay(histories, policy, logs, export_ends, self.read).states())
         for state, following in zip_longest(states, states[1:]):
             stored = self._snapshots.get(state.start)
+            repeat = stored.repeat if stored else None
             name = stored.snapshot_id if stored else ""
             snapshot = TableSnapshot(name, state, _records(state, origins), _log(state, origins))
-            if stored and stored.has_content_of(snapshot):
+            is_named = state.start == named_start
+            is_expired = expired_until and following and following.start <= expired_until
+            has_content = bool(stored and stored.has_content_of(snapshot))
+            # A state that has had a snapshot keeps one, because routing may have used it.
+            may_repeat = (repeat or not stored) and not is_named
+            if last and may_repeat and self._is_repeat(snapshot, last, repeat):
+                snapshot = snapshot._replace(repeats=last.snapshot_id)
+            is_displaced = repeat and repeat.snapshot_id != snapshot.repeats
+
+            if stored and has_content and not is_displaced:
                 if stored.is_respelled_by(snapshot):
-                    plan.respelled.append(snapshot)
-            elif expired_until and following and following.start <= expired_until:
+                    times = FactTimes.read(self._lake, name) if repeat else FactTimes()
+                    plan.respelled.append(snapshot._replace(times=times))
+            elif is_expired:
+                last = None
                 continue
             else:
-                # A correction of a stored snapshot gets that one's name with a number.
-                name = _unused_name(names.get(state.start) or name or _name_of(state.start), taken)
+                if is_named or not (repeat and (has_content or snapshot.repeats)):
+                    # A correction of a stored snapshot gets that one's name with a number.
+                    name = _unused_name(
+                        names.get(state.start) or name or _name_of(state.start), taken
+                    )
                 taken.add(name)
                 times = replace(dating(state), statuses=_status_times(state))
                 snapshot = snapshot._replace(snapshot_id=name, times=times)
                 plan.new.append(snapshot)
             plan.snapshots.append(snapshot)
+            if not snapshot.repeats:
+                last = snapshot
             for capture in state.holding:
-                origins.setdefault(capture, name)
+                origins.setdefault(capture, snapshot.repeats or name)
         return plan
+
+    def _is_repeat(
+        self, snapshot: TableSnapshot, last: TableSnapshot, known: Repeat | None
+    ) -> bool:
+        """Return whether a state needs no snapshot, as it adds nothing to the `last` that has one.
+
+        `known` is the repeat that the lake has for it.
+        """
+        if any(capture.state != _COMPLETE for capture in (*last.log, *snapshot.log)):
+            return False
+        # In a log of changes, the rows' sources show which of them are new.
+        is_log = any(capture.absence == Absence.UNCHANGED for capture in snapshot.state.holding)
+        if is_log or _content_of(snapshot.state) != _content_of(last.state):
+            return False
+        if known and known.snapshot_id == last.snapshot_id:
+            return True
+
+        def read(table: str) -> pa.Table:
+            return _table_of(last, table, self._stored_rows)
+
+        if last.snapshot_id not in self._repeatable:
+            self._repeatable[last.snapshot_id] = can_be_repeated(read)
+        return self._repeatable[last.snapshot_id]
 
     def name_without_time(self, digests: Sequence[str]) -> str:
         """Return a name for a snapshot of tables that have no time column, from their `digests`.
@@ -293,20 +374,35 @@ class StoredTables:
     def write(self, plan: SnapshotPlan, source: str, on_progress: OnProgress) -> None:
         """Store the new snapshots. One with the start of an earlier one replaces it (S1)."""
         # A respelled snapshot keeps its rows, and only gets its new fingerprints.
-        self._record(plan.respelled)
+        self._record([snapshot for snapshot in plan.respelled if not snapshot.repeats])
 
-        # The snapshots are committed in batches, each of about _ROWS_AT_ONCE rows.
-        batch = []
-        batch_rows = 0
-        for done, snapshot in enumerate(plan.new, 1):
-            tables = _assemble(snapshot, self._stored_rows)
-            batch.append((snapshot, tables))
-            batch_rows += sum(rows.num_rows for rows in tables.values())
-            if batch_rows >= _ROWS_AT_ONCE or snapshot is plan.new[-1]:
-                self._commit(batch, source)
-                on_progress("writing", done, len(plan.new))
-                batch = []
-                batch_rows = 0
+        def as_new(snapshot: TableSnapshot) -> NewSnapshot:
+            return NewSnapshot(
+                snapshot.snapshot_id,
+                snapshot.start,
+                source,
+                _assemble(snapshot, self._stored_rows),
+                log_rows(snapshot.snapshot_id, snapshot.log),
+                snapshot.records,
+                snapshot.times.as_row(),
+            )
+
+        stored = [snapshot for snapshot in plan.new if not snapshot.repeats]
+        write_snapshots(self._lake, map(as_new, stored), len(stored), on_progress)
+
+        now = datetime.now(UTC)
+        repeats = []
+        for snapshot in (*plan.new, *plan.respelled):
+            if snapshot.repeats:
+                own = [record for record in snapshot.records if not record["is_carried"]]
+                times = snapshot.times.as_row()
+                name = snapshot.snapshot_id
+                repeats.append(
+                    Repeat(name, snapshot.repeats, snapshot.start, source, now, times, records=own)
+                )
+        restored = [self._snapshots.get(snapshot.start) for snapshot in stored]
+        removed = [old.repeat for old in restored if old and old.repeat]
+        write_repeats(self._lake, repeats, removed)
 
     def _record(self, snapshots: Sequence[TableSnapshot]) -> None:
         rows = [
@@ -317,56 +413,6 @@ class StoredTables:
         snapshot_ids = [snapshot.snapshot_id for snapshot in snapshots]
         arrow_rows = as_table(TABLE_CAPTURES.name, rows)
         self._lake.replace(TABLE_CAPTURES.name, arrow_rows, c.SNAPSHOT_ID, snapshot_ids)
-
-    def _commit(self, batch: Sequence[tuple[TableSnapshot, Tables]], source: str) -> None:
-        """Write some snapshots in one commit.
-
-        Their times and log are written first, so that a kill cannot leave a snapshot without them.
-        """
-        snapshots, contents = zip(*batch, strict=True)
-        names = frozenset(snapshot.snapshot_id for snapshot in snapshots)
-        times = []
-        log = []
-        heads = []
-        for snapshot in snapshots:
-            if snapshot.times.zones is not None or snapshot.times.statuses:
-                times.append(snapshot.times.as_row(snapshot.snapshot_id))
-            log += log_rows(snapshot.snapshot_id, snapshot.log)
-            heads.append(asdict(SnapshotRow(snapshot.snapshot_id, snapshot.start, source)))
-
-        self._record(snapshots)
-        if times:
-            rows = self._lake.arrow_rows(CAPTURE_TIMES.name, times)
-            self._lake.replace(CAPTURE_TIMES.name, rows, c.SNAPSHOT_ID, names)
-        # Only a snapshot with a log counts as a capture, which can serve the puts before it (S9).
-        self._lake.replace(CAPTURE_LOG.name, as_table(CAPTURE_LOG.name, log), c.SNAPSHOT_ID, names)
-
-        inspection = self._as_inspection(contents, names)
-        head_frame = frame_at_hand(self._lake.spark, as_table(SNAPSHOTS.name, heads))
-        commit_snapshots(self._lake, inspection, head_frame)
-
-    def _as_inspection(self, contents: Sequence[Tables], names: frozenset[str]) -> Inspection:
-        """Describe new snapshots as the `Inspection` that `commit_snapshots` needs.
-
-        The lake does not have them yet, so their rows need not be compared with stored ones.
-        """
-        # A killed job can have left rows under these names. A retry must therefore replace them in
-        # every table, even in one for which it has no new rows.
-        is_retry = not names.isdisjoint(self._rows_by_snapshot)
-        frames = {}
-        counts = {}
-        changed = {}
-        for table in CONTENT:
-            rows = pa.concat_tables(tables[table] for tables in contents)
-            # A table that is created on demand is left out unless it gets rows, or may have old
-            # ones.
-            is_needed = rows.num_rows or table not in ON_DEMAND
-            if is_needed or (is_retry and self._lake.exists(table)):
-                frames[table] = frame_at_hand(self._lake.spark, rows)
-                counts[table] = rows.num_rows
-                changed[table] = names if rows.num_rows or is_retry else frozenset()
-        # No rows count as replaced, and no table is written as differences.
-        return Inspection(frames, counts, replaced={}, changed=changed, few=frozenset())
 
 
 def _name_of(start: datetime) -> str:

@@ -26,6 +26,7 @@ from clwl_spark.lakehouse.ingest.last_outages import (
     with_last_outages,
 )
 from clwl_spark.lakehouse.ingest.lost_columns import GivenColumns, keep_last_values, with_gaps
+from clwl_spark.lakehouse.ingest.repeated_dumps import store_as_repeat
 from clwl_spark.lakehouse.ingest.revisions import Revisions, disputed_snapshots, start_of
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import (
@@ -38,6 +39,7 @@ from clwl_spark.lakehouse.stored_snapshots.capture_log import (
 )
 from clwl_spark.lakehouse.stored_snapshots.capture_time import Start, files_time, usable_start
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat, snapshot_of_capture
 from clwl_spark.lakehouse.stored_snapshots.write import (
     SnapshotRow,
     commit_snapshots,
@@ -139,15 +141,23 @@ def ingest_capture(
     nightly = revisions.valid_from(start)
     if options.is_archived and options.is_named_by_content and nightly and not revisions.latest:
         revisions = Revisions(lake, nightly.snapshot_id)
+    is_repeat = options.is_named_by_content and store_as_repeat(
+        revisions, capture, parsed.captures, start, sources.named
+    )
+    if is_repeat:
+        notes = [*parsed.notes, *gap_notes(parsed.captures, start, policy)]
+        return replace(summary, snapshot_id=revisions.name, notes=tuple(notes))
     stored = _store(revisions, capture, parsed.captures, start, sources.named)
     on_progress("writing", 1, 1)
-    notes = (
+    notes = [
         *parsed.notes,
         parsed.start.note,
         *ingest.replacement_notes(lake, stored.snapshot_id),
         *gap_notes(parsed.captures, start, policy),
+    ]
+    return replace(
+        summary, snapshot_id=stored.snapshot_id, notes=tuple(notes), captures=stored.captures
     )
-    return replace(summary, snapshot_id=stored.snapshot_id, notes=notes, captures=stored.captures)
 
 
 def _disputes(sources: Sources) -> list[Reject]:
@@ -230,7 +240,8 @@ def _start_of_repeat(
         return start
     capture = TimedTables(ingest.with_empty_captures(content, sources).tables, FactTimes())
     tables = with_last_outages(revisions, capture, captured.time, policy).tables
-    is_changed = inspect_tables(revisions.lake, twin.snapshot_id, tables).changed_content
+    stored_as = snapshot_of_capture(revisions.lake, twin.snapshot_id)
+    is_changed = inspect_tables(revisions.lake, stored_as, tables).changed_content
     return start if is_changed else captured
 
 
@@ -376,7 +387,8 @@ def _may_merge(revisions: Revisions, options: ingest.IngestSettings) -> bool:
     # revision, and no less complete snapshot may have replaced it.
     if head is None or head.snapshot_id != revisions.name or revisions.is_displaced(head):
         return False
-    if options.is_archived:  # Such a snapshot would merge the whole archive.
+    # An archive's snapshot would merge the whole archive, and a repeat has none.
+    if options.is_archived or find_repeat(revisions.lake, head.snapshot_id):
         return False
     # A snapshot without a log is from a plain ingest. One with a log must be from the same files,
     # as a name made from their content shows. It must also have no gaps, because those have to be
@@ -521,7 +533,8 @@ def _store(
     # less complete snapshot has replaced it (`is_displaced`), it is stored again, so that it comes
     # back into force.
     latest = revisions.latest
-    if latest and start_of(latest) == start and not revisions.is_displaced(latest):
+    is_stored = latest and not find_repeat(lake, latest.snapshot_id)
+    if latest and is_stored and start_of(latest) == start and not revisions.is_displaced(latest):
         inspection = inspect_tables(lake, latest.snapshot_id, tables)
         has_same_doubts = _has_same_doubts(lake, latest.snapshot_id, captures, tables)
         if has_same_doubts and not inspection.changed_content:

@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture, read_log
 from clwl_spark.lakehouse.stored_snapshots.capture_time import capture_name
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats, with_repeats
 from clwl_spark.mq.text.archives import ArchiveError
 from clwl_spark.snapshots.archive.documents import Document, Kind
 from clwl_spark.snapshots.archive.grouping import Capture, Entry, group_captures, outdated_dumps
@@ -40,7 +41,7 @@ from clwl_spark.snapshots.archive.selection import (
     newest_among,
 )
 from clwl_spark.snapshots.capture_files import CaptureFiles
-from clwl_spark.snapshots.catalog import SnapshotHead, snapshot_catalog
+from clwl_spark.snapshots.catalog import SnapshotHead
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.store_copies import LocalCopies, local_copies
 
@@ -50,9 +51,11 @@ class IngestedCaptures:
     """The captures that a job has read, oldest first. The last is the newest, even if it was known.
 
     Attributes:
+        summaries: each has the name of its own snapshot or repeat.
         index: what to record about the files; None if they are not an archive.
     """
 
+    lake: Lake
     summaries: Sequence[IngestSummary]
     index: ArchiveIndex | None
 
@@ -61,22 +64,28 @@ class IngestedCaptures:
         """The newest capture's summary, with the rejected records of all."""
         *earlier, newest = self.summaries
         rejects = (reject for summary in self.summaries for reject in summary.rejects)
+        # This is looked up each time, because the gates or the events can restore a repeat.
+        repeats = {repeat.name: repeat for repeat in read_repeats(self.lake)}
+        if repeat := repeats.get(newest.snapshot_id):
+            newest = replace(newest, snapshot_id=repeat.snapshot_id, repeat=repeat.name)
+        names = (summary.snapshot_id for summary in earlier)
         return replace(
             newest,
             rejects=tuple(dict.fromkeys(rejects)) if earlier else newest.rejects,
-            earlier_snapshots=tuple(summary.snapshot_id for summary in earlier),
+            earlier_snapshots=tuple(name for name in names if name not in repeats),
         )
 
-    def is_disproved(self, lake: Lake) -> bool:
+    def is_disproved(self) -> bool:
         """Return whether gaps were filled wrongly, so the captures have to be ingested again.
 
         That shows only after the gates have run and the puts are loaded: a gap may have been filled
         from a snapshot that is now quarantined, or a retired queue manager may have puts.
         """
-        heads = _heads(lake)
+        lake = self.lake
+        invalid = {name for name, head in _heads(lake).items() if not head.is_valid}
         # A summary's `captures` lists the queue managers whose capture is not complete.
         follows_quarantine = any(
-            later.captures and not heads[earlier.snapshot_id].is_valid
+            later.captures and earlier.snapshot_id in invalid
             for earlier, later in pairwise(self.summaries)
         )
         return follows_quarantine or any(
@@ -119,7 +128,7 @@ def _ingest_as_history(
     notes = [reject.reason for reject in archive.sources.doubts[:1]]
     newest = replace(newest, notes=(*newest.notes, *notes))
     archive.skip_compressed_days(entries)
-    return IngestedCaptures([*earlier, newest], archive.index)
+    return IngestedCaptures(archive.context.lake, [*earlier, newest], archive.index)
 
 
 def _ingest_as_one_capture(
@@ -143,7 +152,7 @@ def _ingest_as_one_capture(
     archive.skip_compressed_days(entries)
     # The index is also written to record skipped captures, or to clear those of the last job.
     is_recorded = is_first_night or index.has_skipped_captures
-    return IngestedCaptures([summary], index if is_recorded else None)
+    return IngestedCaptures(archive.context.lake, [summary], index if is_recorded else None)
 
 
 def _documents(entries: Iterable[Entry]) -> Iterator[Document]:
@@ -230,9 +239,8 @@ def _wrongly_retired(log: Mapping[str, QmgrCapture], policy: GapPolicy) -> set[s
 
 
 def _heads(lake: Lake) -> dict[str, SnapshotHead]:
-    """Return the heads of the lake's snapshots by name, in order, except partly written ones."""
-    heads = snapshot_catalog(lake, or_empty=True).ordered
-    return {head.snapshot_id: head for head in heads if not head.being_written}
+    """Return the lake's snapshots and repeats by name, in order, except partly written ones."""
+    return {head.snapshot_id: head for head in with_repeats(lake) if not head.being_written}
 
 
 @dataclass

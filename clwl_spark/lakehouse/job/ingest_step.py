@@ -25,8 +25,8 @@ from clwl_spark.lakehouse.job.topology_tables import TableOptions, find_tables
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.capture_log import read_log, write_log
 from clwl_spark.lakehouse.stored_snapshots.capture_time import files_time
+from clwl_spark.lakehouse.stored_snapshots.repeats import with_repeats
 from clwl_spark.snapshots.archive.selection import newest_sources
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.input_files import Sources
 from clwl_spark.snapshots.status_tables import NOT_COMBINED
 from clwl_spark.snapshots.store_copies import local_copies
@@ -128,7 +128,7 @@ def _with_default_start(lake: Lake, sources: Sources, settings: IngestSettings) 
         return settings
     captured = files_time(sources, settings.zone)
     if captured and not captured.is_stated:
-        heads = snapshot_catalog(lake, or_empty=True).ordered
+        heads = with_repeats(lake)
         if any(start_of(head) >= captured.time for head in heads):
             return settings
     return replace(settings, from_capture=True)

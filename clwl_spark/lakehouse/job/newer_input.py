@@ -14,9 +14,9 @@ from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.fact_times import FactTimes
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats, with_repeats
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.missing_puts import may_all_be_empty
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import JOB_JOURNAL, LOADS, RUNS, SNAPSHOTS
 from clwl_spark.tables import columns as c
@@ -70,7 +70,7 @@ def find_newer_input(context: Context, result: DailyResult) -> NewerInput | None
 
     newest_put = max(run[NEWEST_PUT_TIME] for run in runs)
     judged_at = min(verdicts_on_puts)
-    snapshot_id = result.ingest.snapshot_id if result.ingest else None
+    snapshot_id = result.ingest.capture if result.ingest else None
     capture = _newer_capture(context, snapshot_id, newest_put, judged_at)
     advances = [capture] if capture else []
     if result.load:
@@ -110,12 +110,9 @@ def _newer_capture(
     lake = context.lake
     rows = lake.in_memory(SNAPSHOTS.name, names=[c.SNAPSHOT_ID, c.LOADED_AT]).drop_null()
     loaded_at = dict(column_tuples(rows, c.SNAPSHOT_ID, c.LOADED_AT))
+    loaded_at |= {repeat.name: repeat.loaded_at for repeat in read_repeats(lake)}
     # A snapshot with a base is a change that an event or the user has dated, and not a capture.
-    heads = [
-        head
-        for head in snapshot_catalog(lake).ordered
-        if not head.base and head.snapshot_id in loaded_at
-    ]
+    heads = [head for head in with_repeats(lake) if not head.base and head.snapshot_id in loaded_at]
     own = [head for head in heads if snapshot_id in (None, head.snapshot_id)]
     earlier = [head for head in heads if loaded_at[head.snapshot_id] < judged_at]
     if not (own and earlier):

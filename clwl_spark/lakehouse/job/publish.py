@@ -58,7 +58,7 @@ def publish_job(
         own = judged.times & TimeRanges.during(
             TimeSpan.including(period.first_put, period.last_put)
         )
-    ingested = result.ingest.snapshot_id if result.ingest else None
+    ingested = result.ingest.capture if result.ingest else None
     keep_snapshot_findings(
         lake, result.validate, has_all_assertions=True, job=own, ingested=ingested
     )

@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.derived import (
     complete_paths,
     refresh_endings,
     restate,
+    restore_waited_repeats,
     route_with_hops,
 )
 from clwl_spark.lakehouse.ingest.earlier_puts import serve_earlier_puts
@@ -163,6 +164,7 @@ def _route(
     open_record(lake)
     # Puts that are older than the first capture get a copy of it as their snapshot.
     is_served = serve_earlier_puts(lake)
+    restore_waited_repeats(lake)
     if is_daily:
         mark_late_loads(lake)
     # `route` can run every few minutes, and must not repeat the day for each put out of order.
@@ -173,6 +175,9 @@ def _route(
     result = result or (run.route(lake, options, context.progress), Restatement())
     if not is_served:  # A killed run had to finish first.
         serve_earlier_puts(lake)
+    # The daily job leaves this to its next step.
+    if not is_daily and restore_waited_repeats(lake):
+        restate_with_new_puts(context, options)
     return result
 
 

@@ -37,7 +37,8 @@ def ingest_topology(
 def ingest_tables(
     context: Context, captures: Captures, options: TableOptions, delivery: Delivery
 ) -> IngestedCaptures:
-    return IngestedCaptures(TableIngest(context, captures, options).store(delivery), None)
+    summaries = TableIngest(context, captures, options).store(delivery)
+    return IngestedCaptures(context.lake, summaries, None)
 
 
 def confirm_topology(
@@ -48,7 +49,7 @@ def confirm_topology(
     The gaps in the captures were filled before the gates and the puts were known. If either shows
     that this was wrong, the captures are first ingested and validated again.
     """
-    if settings.captures and ingested.is_disproved(context.lake):
+    if settings.captures and ingested.is_disproved():
         is_about_earlier_day = gates.subject in ingested.summary.earlier_snapshots
         ingested = ingest_topology(context, settings.captures, settings.tables)
         repeated = validate_new_snapshots(context, settings.gates, ingested.summary)

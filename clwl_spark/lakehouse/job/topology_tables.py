@@ -189,13 +189,16 @@ class TableIngest:
         # with tables, which stores their whole history.
         expired_until = horizon(self._context.lake) if self._stored.histories else None
         names = self._names(newest_time)
-        return self._stored.plan(histories, self._policy, names, self._zones, expired_until)
+        named_start = newest_time if self._name else None
+        return self._stored.plan(
+            histories, self._policy, names, self._zones, expired_until, named_start=named_start
+        )
 
     def _summaries(
         self, tables: Sequence[UserTable], plan: SnapshotPlan, newest_time: datetime, files: int
     ) -> list[IngestSummary]:
         """Summarize the new snapshots. Only the last, the job's own, has the counts and notes."""
-        if any(snapshot.start == self._now for snapshot in plan.new):
+        if any(snapshot.start == self._now and not snapshot.repeats for snapshot in plan.new):
             self._notes.append(
                 f"the snapshot starts at {format_timestamp(self._now, 'seconds')}, which is now. "
                 "Say when tables were captured with --as-of, or took effect with --valid-from"

@@ -84,12 +84,12 @@ def validate_new_snapshots(
     `ingested` is the summary of the job's ingest; None if the job had no configuration.
     """
     report = validate(context, request)
-    checked = {validation.subject for validation in (report, *report.others)}
-    if ingested and ingested.snapshot_id not in checked and not (report.failed or report.broken):
+    checked = {name for validation in (report, *report.others) for name in validation.captures}
+    if ingested and ingested.capture not in checked and not (report.failed or report.broken):
         # The job's snapshot was not among those checked, so an earlier day is being repeated. Check
         # that one, because it may be in quarantine.
         note = f"These files were ingested before, and snapshot {report.subject} is newer."
-        report = validate(context, replace(request, snapshot=ingested.snapshot_id))
+        report = validate(context, replace(request, snapshot=ingested.capture))
         report = replace(report, notes=(*report.notes, note))
     # A broken gate that might have quarantined the snapshot stops the job. Any other fails it at
     # its end, so that the user still learns what became of the day's puts.

@@ -19,10 +19,12 @@ from clwl_spark.lakehouse.store import ledger_rows
 from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.local_reads import open_dataset
 from clwl_spark.lakehouse.store.protocol import Transaction, log_state
+from clwl_spark.rows import without_keys
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.tables import INTERNAL, LAKE_PROPERTIES, LEDGER, TABLES
-from clwl_spark.tables.ledger import COMMIT, ENTRY, KIND, OWN_PREFIX, PLAIN_NAMES
+from clwl_spark.tables.ledger import CELLS, COMMIT, ENTRY, KIND, OWN_PREFIX, PLAIN_NAMES
 
 Change = Callable[[pa.Table], pa.Table]
 """Takes and returns a table's rows as `ledger_rows.decode` gives them."""
@@ -171,7 +173,10 @@ class Ledger:
             number = max(self._last_commit + 1, least_number)
             # Writers that have read the same rows use the same number, and Delta lets only one win.
             transaction = Transaction(f"clwl-{table_id}", number)
-            self._write(tables, entries, transaction, rewrites=rewrites)
+            is_rewrite = rewrites or number % _REWRITE_EVERY == 0
+            self._write(tables, entries, transaction, rewrites=is_rewrite)
+            if not is_rewrite and self._take_own_commit(tables, entries, number):
+                return
 
             self.refresh(tables)
             # Without new rows, the next attempt finds out whether anything is left to delete.
@@ -186,13 +191,29 @@ class Ledger:
             "it stopped"
         )
 
+    def _take_own_commit(self, tables: DeltaTables, entries: pa.Table, number: int) -> bool:
+        """Add the entries just written, if they are the only new ones. Return whether they are."""
+        table_id, delta_version, *_ = self._version
+        version = _newest_version(tables)
+        if version[:2] != (table_id, delta_version + 1):
+            return False
+        # Delta skips a transaction silently, so that version can be another writer's.
+        written = tables.in_memory(LEDGER.name, COMMIT, [number])
+        if set(column_tuples(written, ENTRY, CELLS)) != set(column_tuples(entries, ENTRY, CELLS)):
+            return False
+        unchanged = without_keys(self._stored, set(entries[KIND].to_pylist()))
+        self._take(pa.concat_tables([self._entries, written.cast(self._entries.schema)]))
+        self._stored = unchanged
+        self._version = version
+        return True
+
     def _write(
         self, tables: DeltaTables, entries: pa.Table, transaction: Transaction, *, rewrites: bool
     ) -> None:
         """Write some entries, unless another writer has used the transaction first."""
         number = transaction.version
         try:
-            if rewrites or number % _REWRITE_EVERY == 0:
+            if rewrites:
                 everything = pa.concat_tables([self._live.select(entries.column_names), entries])
                 rows = ledger_rows.numbered(ledger_rows.without_deleted(everything), number)
                 tables.overwrite(LEDGER.name, rows, transaction)

@@ -8,12 +8,13 @@ from enum import StrEnum
 from typing import Final, Self, cast
 
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat, table_records
 from clwl_spark.mq.attributes import KEYWORDS
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.capture_files import DefiningFile
 from clwl_spark.snapshots.reading import as_table
 from clwl_spark.snapshots.table_source import TableSource
-from clwl_spark.tables import CAPTURE_LOG, TABLE_CAPTURES
+from clwl_spark.tables import CAPTURE_LOG
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import format_timestamp, optional_timestamp
 
@@ -78,7 +79,7 @@ class QmgrCapture:
     @classmethod
     def of(cls, row: Row) -> Self:
         values: Row = row | {"state": CaptureState(row["state"])}
-        del values[c.SNAPSHOT_ID]
+        values.pop(c.SNAPSHOT_ID, None)
         return cls(**values)
 
     @property
@@ -193,15 +194,18 @@ def retired_by_user(captures: Iterable[QmgrCapture]) -> frozenset[str]:
 
 
 def read_log(source: TableSource, snapshot_id: str) -> dict[str, QmgrCapture]:
-    """Return a snapshot's captures by queue manager. A plain ingest records none."""
-    rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
+    """Return a snapshot's or a repeat's captures by queue manager. A plain ingest records none."""
+    repeat = find_repeat(source, snapshot_id)
+    rows = repeat.log if repeat else ()
+    if not rows:
+        stored_as = repeat.snapshot_id if repeat else snapshot_id
+        rows = source.in_memory(CAPTURE_LOG.name, c.SNAPSHOT_ID, [stored_as]).to_pylist()
     return {row[c.QMGR]: QmgrCapture.of(row) for row in rows}
 
 
 def capture_time(source: TableSource, snapshot_id: str, table: str, qmgr: str) -> datetime | None:
     """Return when a snapshot's rows of a table and queue manager were captured, if it is known."""
-    rows = source.in_memory(TABLE_CAPTURES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-    for row in rows:
+    for row in table_records(source, snapshot_id):
         if row[c.TABLE] == table and qmgr in json.loads(row["parts"]):
             return cast("datetime", row["captured_at"])
     capture = read_log(source, snapshot_id).get(qmgr)

@@ -16,16 +16,17 @@ import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.clocks import Clocks, Zones, find_clocks, parse_zone
+from clwl_spark.lakehouse.stored_snapshots.repeats import find_repeat
 from clwl_spark.mq.read.captures import DUMP
 from clwl_spark.mq.read.dumps import COLLECTED, find_dumps
 from clwl_spark.mq.read.rest import LineNumbers
 from clwl_spark.mq.traffic.records import find_headings
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER
-from clwl_spark.rows import pick, without_empty
+from clwl_spark.rows import Row, pick, without_empty
 from clwl_spark.snapshots.archive.path_times import path_time
 from clwl_spark.snapshots.capture_files import parse_stamp
 from clwl_spark.snapshots.input_files import Sources, search_files
-from clwl_spark.snapshots.reading import Tables
+from clwl_spark.snapshots.reading import Tables, as_table
 from clwl_spark.tables import (
     CAPTURE_TIMES,
     CAPTURES,
@@ -36,7 +37,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import from_epoch_micros, to_epoch_micros
-from clwl_spark.tables.topology import STATUS_TIMES, TIME_ZONE, ZONES
+from clwl_spark.tables.topology import FIRST_STATUS, STATUS_TIMES, TIME_ZONE, ZONES
 
 OTHER_CHANNELS: Final = ""
 """The key that stands for all channels of a queue manager that have no entry of their own."""
@@ -66,11 +67,17 @@ class FactTimes:
 
     @classmethod
     def read(cls, lake: Lake, snapshot_id: str) -> Self:
-        """Return a snapshot's stored times. They are empty if it has no row."""
+        """Return a snapshot's or a repeat's stored times. They are empty if it has no row."""
         rows = lake.in_memory(CAPTURE_TIMES.name, c.SNAPSHOT_ID, [snapshot_id]).to_pylist()
-        if not rows:
+        if rows:
+            return cls.of(rows[0])
+        repeat = find_repeat(lake, snapshot_id)
+        return cls.of(repeat.times if repeat else None)
+
+    @classmethod
+    def of(cls, row: Row | None) -> Self:
+        if row is None:
             return cls()
-        row = rows[0]
         zones: dict[str, Zones] | None = None
         if row[ZONES]:
             zone_names = json.loads(row[ZONES])
@@ -79,7 +86,7 @@ class FactTimes:
 
     def write(self, lake: Lake, snapshot_id: str) -> None:
         """Add these times to the stored ones. Do this before the snapshot, in case of a kill."""
-        if self.zones is None and not self.statuses:
+        if self.as_row() is None:
             return
         # Where both have an entry, the new one wins. But the zones that the user stated earlier are
         # not replaced by those of an ingest without a stated zone.
@@ -92,19 +99,26 @@ class FactTimes:
         if self.zones is not None or stored.zones is not None:
             zones = {**(weaker.zones or {}), **(stronger.zones or {})}
         statuses = {**stored.statuses, **self.statuses}
-        merged = FactTimes(stronger.time_zone, statuses, zones)
-        new_rows = lake.arrow_rows(CAPTURE_TIMES.name, [merged.as_row(snapshot_id)])
+        merged = FactTimes(stronger.time_zone, statuses, zones).as_row() or {}
+        new_rows = as_table(CAPTURE_TIMES.name, [merged | {c.SNAPSHOT_ID: snapshot_id}])
         lake.replace(CAPTURE_TIMES.name, new_rows, c.SNAPSHOT_ID, [snapshot_id])
 
-    def as_row(self, snapshot_id: str) -> tuple[object, ...]:
-        """Return the cells of a row of `capture_times`."""
+    def as_row(self) -> Row | None:
+        """Return a row of `capture_times` without its snapshot; None if none is needed."""
+        if self.zones is None and not self.statuses:
+            return None
         times = [time for by_channel in self.statuses.values() for time in by_channel.values()]
         earliest = from_epoch_micros(min(times)) if times else None
         zones_text = None
         if self.zones is not None:
             zone_names = {qmgr: list(map(str, zones)) for qmgr, zones in sorted(self.zones.items())}
             zones_text = json.dumps(zone_names)
-        return snapshot_id, self.time_zone, earliest, json.dumps(self.statuses), zones_text
+        return {
+            TIME_ZONE: self.time_zone,
+            FIRST_STATUS: earliest,
+            STATUS_TIMES: json.dumps(self.statuses),
+            ZONES: zones_text,
+        }
 
     def correct(self, lake: Lake, snapshot_id: str) -> None:
         """Update the times of a snapshot whose files were ingested again, now with a stated zone.

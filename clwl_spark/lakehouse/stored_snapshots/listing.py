@@ -21,6 +21,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError, first_names
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat, read_repeats
+from clwl_spark.mq.vocabulary import SnapshotStatus
 from clwl_spark.rows import Row
 from clwl_spark.snapshots.catalog import EARLIER, SnapshotCatalog, SnapshotRef, snapshot_catalog
 from clwl_spark.snapshots.comparison import CONTENT, WRITABLE
@@ -28,11 +30,12 @@ from clwl_spark.snapshots.losses import distinct
 from clwl_spark.snapshots.table_source import TableSource, by_snapshot_id, column_tuples
 from clwl_spark.tables import EVENT_MARKS, GATE_RESULTS, RUNS, SNAPSHOT_CHANGES, SNAPSHOTS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.gates import SNAPSHOT_LOADED_AT
+from clwl_spark.tables.gates import JUDGED_AT, SNAPSHOT_LOADED_AT
 from clwl_spark.tables.runs import OMITTED_HASH, OMITTED_SNAPSHOTS
 from clwl_spark.tables.timestamps import optional_timestamp
 from clwl_spark.tables.topology import ADDED, CHANGE, REMOVED
 
+_VALID: Final = SnapshotStatus.VALID.value
 _ROWS_GAINED: Final = {ADDED: 1, REMOVED: -1}
 
 
@@ -159,8 +162,9 @@ class UncheckedSnapshotError(LakeStateError):
 
 def checked_snapshots(lake: TableSource) -> set[str]:
     """Return the snapshots whose current content went through all quality gates, pass or fail."""
-    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT))
+    heads = lake.in_memory(SNAPSHOTS.name, names=(c.SNAPSHOT_ID, c.LOADED_AT, c.STATUS))
     loaded_at = dict(column_tuples(heads, c.SNAPSHOT_ID, c.LOADED_AT))
+    status = dict(column_tuples(heads, c.SNAPSHOT_ID, c.STATUS))
 
     keys = ["validation_id", c.SNAPSHOT_ID, SNAPSHOT_LOADED_AT]
     results = lake.in_memory(GATE_RESULTS.name, "scope", ["topology"], names=(*keys, "verdict"))
@@ -169,11 +173,33 @@ def checked_snapshots(lake: TableSource) -> set[str]:
     validations -= set(column_tuples(results.filter(pc.field("verdict") == "ERROR"), *keys))
     checked = {name for _, name, time in validations if (name, time) in loaded_at.items()}
 
+    # A restored repeat has the content of the snapshot that it repeated, and shares its validation.
+    for repeat in read_repeats(lake, restored=True):
+        has_passed = repeat.snapshot_id in checked and status[repeat.snapshot_id] == _VALID
+        if has_passed and loaded_at.get(repeat.name) == repeat.loaded_at:
+            checked.add(repeat.name)
     # The copy that serves the puts before the first capture has that capture's content.
     checked |= {snapshot_id + EARLIER for snapshot_id in checked} & loaded_at.keys()
     # The patches that were derived from events count as checked if their root is. Events record
     # what MQ did, so there is nothing to quarantine.
     return checked | {patch for patch, root in automatic_patches(lake).items() if root in checked}
+
+
+def unchecked_repeats(lake: TableSource) -> list[Repeat]:
+    """Return the repeats that have come since their snapshot was last validated."""
+    repeats = read_repeats(lake)
+    if not repeats:
+        return []
+    results = lake.in_memory(
+        GATE_RESULTS.name, "scope", ["topology"], names=(c.SNAPSHOT_ID, JUDGED_AT)
+    )
+    latest = results.group_by(c.SNAPSHOT_ID).aggregate([(JUDGED_AT, "max")])
+    judged_at = dict(column_tuples(latest, c.SNAPSHOT_ID, f"{JUDGED_AT}_max"))
+    return [
+        repeat
+        for repeat in repeats
+        if repeat.loaded_at >= judged_at.get(repeat.snapshot_id, repeat.loaded_at)
+    ]
 
 
 def automatic_patches(lake: TableSource) -> dict[str, str]:

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from itertools import zip_longest
 
-from clwl_spark.lakehouse.coverage.captures import whole_snapshots
 from clwl_spark.lakehouse.ingest.revisions import start_of
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats, with_repeats
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.rows import Row
@@ -37,7 +37,9 @@ def inherited_faults(inquiry: Inquiry) -> Iterator[Doubt]:
 def _end(lake: Lake, problem: Row) -> datetime | None:
     """Return from which put time a fault no longer matters; None if it still does."""
     since: datetime = problem[SINCE]
-    captures = whole_snapshots(lake)
+    captures = [
+        head for head in with_repeats(lake) if head.is_valid and head.changed_tables is None
+    ]
     if problem[CONTENT]:
         for head, following in zip_longest(captures, captures[1:]):
             if head.snapshot_id == problem[CONTENT]:
@@ -46,6 +48,7 @@ def _end(lake: Lake, problem: Row) -> datetime | None:
     if problem[c.QMGR]:
         log = lake.in_memory(CAPTURE_LOG.name, c.QMGR, [problem[c.QMGR]]).to_pylist()
         defining = {row[c.SNAPSHOT_ID] for row in log if row["captured_at"]}
+        defining |= {each.name for each in read_repeats(lake) if each.snapshot_id in defining}
         starts = (start_of(head) for head in captures if head.snapshot_id in defining)
         return min((start for start in starts if start >= since), default=None)
     until: datetime | None = problem[UNTIL]

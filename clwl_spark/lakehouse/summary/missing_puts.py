@@ -30,6 +30,7 @@ from clwl_spark.lakehouse.coverage.schedules import with_stored_schedule
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.sizing import sized_for_counts
 from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.given_up import given_up_days
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
@@ -50,6 +51,7 @@ from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import Row, without_empty
 from clwl_spark.settings import Settings
 from clwl_spark.snapshots.catalog import snapshot_catalog
+from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.tables import (
     CAPTURE_LOG,
     CLUSTER_CHANNELS,
@@ -427,13 +429,17 @@ def _feed_time(lake: Lake, newest_run: Row) -> datetime:
         return datetime.now(UTC)
     snapshots = lake.in_memory(SNAPSHOTS.name).filter(pc.field(c.LOADED_AT) > routed_at)
     times = [newest_put, *_stated_times(lake, snapshots[c.SNAPSHOT_ID].to_pylist())]
-    for snapshot in snapshots.to_pylist():
-        start = snapshot[c.VALID_FROM]
+    captures = list(column_tuples(snapshots, c.VALID_FROM, c.LOADED_AT, c.BASE))
+    for repeat in read_repeats(lake):
+        if repeat.loaded_at > routed_at:
+            times += repeat.stated_times
+            captures.append((repeat.start, repeat.loaded_at, None))
+    for start, loaded_at, base in captures:
         if start and start < routed_at:
             times.append(start)
         # A later start may only be the time of the ingest, which says nothing about the data's
         # time. For a full capture, add the time that has passed since the last put was routed.
-        elif start and start <= snapshot[c.LOADED_AT] and not snapshot[c.BASE]:
+        elif start and start <= loaded_at and not base:
             times.append(newest_put + (start - routed_at))
     return min(max(times), datetime.now(UTC))
 

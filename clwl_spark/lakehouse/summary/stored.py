@@ -23,6 +23,7 @@ from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.stated_handles import are_handles_stated
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, of_kind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.missing_puts import check_volumes
@@ -195,7 +196,9 @@ def refresh_lake_doubts(context: Context) -> None:
     if not context.lake.exists(SNAPSHOTS.name):
         return
     refs = snapshot_catalog(context.lake).refs
-    newest = TimeSpan(from_epoch_micros(refs[-1].valid_from) if refs else None)
+    newest = TimeSpan(
+        from_epoch_micros(last_confirmed(context.lake, refs[-1].valid_from)) if refs else None
+    )
     # With `only_runs` and no runs, the inquiry covers no puts, so it erases no doubt about any.
     inquiry = Inquiry(context.during(newest), only_runs=True)
     store_doubts(inquiry, (), unjudged_before(inquiry, ingested=None))
@@ -208,14 +211,20 @@ def unjudged_before(inquiry: Inquiry, ingested: str | None) -> TimeSpan | None:
     results since the previous capture in doubt. The result is the part of that time before the
     period of the verdict.
     """
-    periods = snapshot_periods(inquiry.whole_lake).values()
-    by_next_snapshot = {period.next.snapshot_id: period for period in periods if period.next}
-    if not (by_next_snapshot and inquiry.span.since):
+    times = {}
+    for period in snapshot_periods(inquiry.whole_lake).values():
+        start = period.start
+        for repeat in period.repeats:
+            times[repeat.name] = (start, repeat.valid_from)
+            start = repeat.valid_from
+        if period.next:
+            times[period.next.snapshot_id] = (start, period.end)
+    if not (times and inquiry.span.since):
         return None
-    # Take the period that the job's snapshot ends, or else the last one that has ended.
-    period = by_next_snapshot.get(ingested or "") or list(by_next_snapshot.values())[-1]
-    since = from_epoch_micros(period.start)
-    until = min(from_epoch_micros(period.end), inquiry.span.since)
+    # Take the period that the job's capture ends, or else the last one that has ended.
+    start, end = times.get(ingested or "") or list(times.values())[-1]
+    since = from_epoch_micros(start)
+    until = min(from_epoch_micros(end), inquiry.span.since)
     # With a status in between, the previous definitions are older than the previous snapshot.
     open_since = min((gap.since for gap in open_changes(inquiry)), default=since)
     if open_since < min(since, inquiry.span.since):

@@ -20,6 +20,7 @@ order.
    Great Expectations, with `message_shares` for `mostly`. `coverage` then finds the user's gates
    that checked nothing, helped by `conditions`, `sql` and `keywords`. `findings` turns failing rows
    into findings for a diagnosis or a review, which uses the faster `arrow_expectations`.
-5. **Work with a Great Expectations project.** `gx_project` opens it and publishes `gx_results`.
-   `gx_suites` and `gx_store` read its suites. `library` imports Great Expectations.
+5. **Work with a Great Expectations project.** `gx_project` opens it with `gx_context`, which also
+   publishes `gx_results`. `gx_suites` and `gx_store` read its suites. `library` imports Great
+   Expectations, and is loaded only when an expectation has to run.
 """

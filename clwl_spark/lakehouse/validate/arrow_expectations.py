@@ -1,15 +1,17 @@
-"""Evaluate the built-in expectations on Arrow tables, for a review.
+"""Evaluate the built-in expectations on Arrow tables, for a review and for the outcomes.
 
-Great Expectations takes several seconds to import, so only `clwl validate` uses it.
+Great Expectations takes several seconds to import. It checks the snapshots and the user's gates,
+and describes the outcomes' failures.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from clwl_spark.lakehouse.validate.suites import ExpectationWords
+from clwl_spark.lakehouse.validate.results import GateFinding, GateResult
+from clwl_spark.lakehouse.validate.suites import ExpectationWords, Gates, gate_result
 from clwl_spark.mq.text.plurals import plural
 from clwl_spark.rows import Row
 
@@ -65,6 +67,20 @@ def unexpected_rows(expectation: ExpectationWords, table: pa.Table) -> Iterator[
         column = arguments.pop("column")
         for row in table.filter(is_unexpected(table[column], **arguments)).to_pylist():
             yield row | {"detail": f"{column} {row[column]!r}"}
+
+
+def passing_results(gates: Gates, tables: Mapping[str, pa.Table]) -> dict[str, GateResult]:
+    """Return, by gate, the results of the built-in expectations that some tables pass."""
+    user_gates = gates.user_gates
+    results = {}
+    for gate in gates.expectations:
+        table = tables.get(gate.table)
+        if gate in user_gates or table is None or gate.words.expect not in _IS_UNEXPECTED:
+            continue
+        if not any(unexpected_rows(gate.words, table)):
+            found = GateFinding(0, checked=table.num_rows)
+            results[gate.id] = gate_result(gate, gate.table, found, "arrow", seconds=0.0)
+    return results
 
 
 def _duplicate_keys(table: pa.Table, column_list: Sequence[str]) -> Iterator[Row]:

@@ -19,9 +19,7 @@ from clwl_spark.lakehouse.validate.conditions import (
     forbidding_columns,
     required_values,
 )
-from clwl_spark.lakehouse.validate.expectations import is_upper_limit
 from clwl_spark.lakehouse.validate.keywords import UNLISTED_KEYWORDS, intended_keyword, keywords_of
-from clwl_spark.lakehouse.validate.message_shares import is_unweighted_statistic
 from clwl_spark.lakehouse.validate.results import (
     GateFinding,
     GateVerdict,
@@ -337,6 +335,10 @@ def _matches_any(comparison: "Comparison", value: str, names: set[str]) -> bool:
 
 
 def _blind_aggregates(gate: Expectation, frame: DataFrame) -> Iterator[_BlindSpot]:
+    # These import Great Expectations, which takes seconds.
+    from clwl_spark.lakehouse.validate.expectations import is_upper_limit  # noqa: PLC0415
+    from clwl_spark.lakehouse.validate.message_shares import is_unweighted_statistic  # noqa: PLC0415
+
     column = str(gate.words.arguments.get("column"))
     # A null delay means that there was none. Other nulls are unknown values.
     needs_values = is_upper_limit(gate) and not column.endswith("delay_seconds")

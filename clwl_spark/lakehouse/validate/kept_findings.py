@@ -25,6 +25,7 @@ from clwl_spark.lakehouse.findings.unreported import note_new_breaches
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats, with_repeats
 from clwl_spark.lakehouse.validate.results import (
     GateResult,
     GateScope,
@@ -33,7 +34,6 @@ from clwl_spark.lakehouse.validate.results import (
     ValidationReport,
 )
 from clwl_spark.mq.text.plurals import counted
-from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.tables.gates import ASSERTION_SUITE
 from clwl_spark.tables.timestamps import FIRST
@@ -145,15 +145,18 @@ def keep_snapshot_findings(
         ingested: the job's own snapshot, whose failure counts even if it follows the puts.
     """
     periods = _capture_periods(lake)
+    repeated = {repeat.name: repeat.snapshot_id for repeat in read_repeats(lake)}
     stored = read_gate_findings(lake)
     for each in sorted((report, *report.others), key=attrgetter("judged_at")):
-        period = periods.get(each.subject, NEVER)
-        failing = (period & job) or (job if each.subject == ingested else NEVER) or period
+        # One validation can stand for many repeats. Its findings get the name of the first.
+        capture = each.captures[0]
+        period = TimeRanges.of(periods[name] for name in each.captures if name in periods)
+        failing = (period & job) or (job if ingested in each.captures else NEVER) or period
         new: list[StoredFinding] = []
         for gate in each.results:
             for finding in findings_of(gate, each):
                 fails = finding.severity in (FindingSeverity.HARM, FindingSeverity.UNKNOWN)
-                origin = (GateScope.TOPOLOGY, gate.suite, gate.gate, each.subject if fails else "")
+                origin = (GateScope.TOPOLOGY, gate.suite, gate.gate, capture if fails else "")
                 new += StoredFinding(*origin, finding).during(failing if fails else period)
 
         has_run = _test_of_rerun(each, has_all_assertions=has_all_assertions)
@@ -164,8 +167,14 @@ def keep_snapshot_findings(
             if has_run(old):
                 if not old.snapshot_id:
                     replaced = period
-                elif old.snapshot_id != each.subject:
-                    replaced = job & ~periods.get(old.snapshot_id, NEVER)
+                elif old.snapshot_id != capture:
+                    own = periods.get(old.snapshot_id)
+                    replaced = job & ~TimeRanges.of([own] if own else [])
+                    if each.repeats and repeated.get(old.snapshot_id) == each.subject:
+                        # It can have been found for these repeats too, but not for those between.
+                        since = own[0] if own else END
+                        later = TimeRanges.of([(since, END)])
+                        replaced = (job & ~later) | (period & later)
                 else:
                     replaced = failing if _identity(old.finding) in still_failing else ALWAYS
             # A finding that had no end lasts only until the next snapshot.
@@ -181,15 +190,15 @@ def _identity(finding: PeriodFinding) -> tuple[str, FindingSeverity, bool]:
     return finding.key, finding.severity, finding.is_accepted
 
 
-def _capture_periods(lake: Lake) -> dict[str, TimeRanges]:
-    """Return the time from each snapshot's start until the next capture's."""
+def _capture_periods(lake: Lake) -> dict[str, tuple[int, int]]:
+    """Return the time from each snapshot's or repeat's start until the next capture's."""
     periods = {}
     end = END
     next_capture = END
-    for head in reversed(snapshot_catalog(lake, or_empty=True).ordered):
+    for head in reversed(with_repeats(lake)):
         start = FIRST if head.valid_from is None else head.valid_from
         end = next_capture if start < next_capture else end
-        periods[head.snapshot_id] = TimeRanges.of([(start, end)])
+        periods[head.snapshot_id] = (start, end)
         # A snapshot that is stored as changes continues the capture before it.
         if head.changed_tables is None:
             next_capture = start

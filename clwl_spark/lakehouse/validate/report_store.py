@@ -5,6 +5,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
+from importlib import metadata
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -12,7 +13,6 @@ from pyarrow import csv
 from pydantic import TypeAdapter, ValidationError
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.validate.library import gx
 from clwl_spark.lakehouse.validate.results import ValidationReport
 from clwl_spark.lakehouse.validate.suites import Gates
 from clwl_spark.lakehouse.validate.views import SnapshotRows
@@ -108,7 +108,13 @@ def validation_digest(lake: TableSource, rows: SnapshotRows, gates: Gates) -> st
         return None
     expectations = [(gate.words, gate.severity) for gate in gates.expectations]
     rules = [(gate.words, gate.severity) for gate in gates.rules]
-    setup = (__version__, gx.__version__, lake_semantics(lake), expectations, rules)
+    setup = (
+        __version__,
+        metadata.version("great_expectations"),
+        lake_semantics(lake),
+        expectations,
+        rules,
+    )
     digest = hashlib.sha256(repr((setup, rows.paths.standbys)).encode())
     for name, table in sorted(rows.arrow.items()):
         # The rows are hashed as CSV, because Arrow's own buffers can differ for equal values.

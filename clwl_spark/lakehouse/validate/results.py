@@ -147,6 +147,7 @@ class ValidationReport:
         arrivals: how those puts end; None unless the outcomes were checked.
         doubts: why those endings may be wrong, for a batch without a lake.
         guessed_harm: the messages of such a batch that fail only by a simulated choice.
+        repeats: the later captures that the snapshot was checked for, in place of its own.
     """
 
     validation_id: str
@@ -166,6 +167,12 @@ class ValidationReport:
     arrivals: Arrivals | None = None
     doubts: tuple[str, ...] = ()
     guessed_harm: float = 0.0
+    repeats: tuple[str, ...] = ()
+
+    @property
+    def captures(self) -> tuple[str, ...]:
+        """The names of the snapshot or the repeats that it is about."""
+        return self.repeats or (self.subject,)
 
     @classmethod
     def of(

@@ -5,6 +5,11 @@ The report of an earlier snapshot with the same content, gates and release is re
 Source: CONTRACT, `clwl validate`; the gates are in `conf/gates`.
 """
 
+# `expectations` imports Great Expectations, which takes seconds. Most nights do without.
+# ruff: noqa: PLC0415
+
+from __future__ import annotations
+
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
@@ -12,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from operator import attrgetter
 from pathlib import Path
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -30,7 +35,11 @@ from clwl_spark.lakehouse.stored_snapshots.listing import (
     automatic_patches,
     checked_snapshots,
     unchecked_among,
+    unchecked_repeats,
 )
+from clwl_spark.lakehouse.stored_snapshots.repeats import Repeat, find_repeat, repeats_by_snapshot
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_displaced, restore_repeats
+from clwl_spark.lakehouse.validate.arrow_expectations import passing_results
 from clwl_spark.lakehouse.validate.batch import Batch
 from clwl_spark.lakehouse.validate.batch_differences import BatchComparison
 from clwl_spark.lakehouse.validate.batch_traffic import batch_endings, counted_paths
@@ -40,14 +49,6 @@ from clwl_spark.lakehouse.validate.evaluate import (
     GateInput,
     run_rules,
     snapshot_gate_input,
-)
-from clwl_spark.lakehouse.validate.expectations import (
-    NativeResults,
-    TableRows,
-    check_expectation_arguments,
-    run_expectations,
-    selects_no_rows,
-    with_parameters,
 )
 from clwl_spark.lakehouse.validate.findings import ranked_causes
 from clwl_spark.lakehouse.validate.gx_project import GxProject
@@ -108,6 +109,9 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, LAST_PUT
 from clwl_spark.tables.timestamps import DAY, optional_datetime
 
+if TYPE_CHECKING:
+    from clwl_spark.lakehouse.validate.expectations import NativeResults, TableRows
+
 _ARRIVED: Final = "outcomes.arrived"
 _GATES_ON_CHOICES: Final = {
     "outcomes.eliminated",
@@ -121,7 +125,9 @@ _VIEW_KEYS: Final = (c.QMGR, c.PUT_SEQ, c.OBJECT_NAME, c.DEST_QMGR)
 
 
 class Assertions(Protocol):
-    def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]: ...
+    def of_snapshot(
+        self, snapshot_id: str, repeated_at: int | None, *, is_valid: bool
+    ) -> list[GateResult]: ...
 
     def of_outcomes(self) -> list[GateResult]: ...
 
@@ -174,6 +180,13 @@ class ValidationSettings:
     def with_checked_arguments(self, gates: Gates) -> Gates:
         """Fill in the parameters of the user's expectations, and check all arguments."""
         user_gates = gates.user_gates
+        if not any(isinstance(gate, Expectation) for gate in user_gates):
+            return gates
+        from clwl_spark.lakehouse.validate.expectations import (
+            check_expectation_arguments,
+            with_parameters,
+        )
+
         expectations = tuple(
             with_parameters(gate, self.project.parameters) if gate in user_gates else gate
             for gate in gates.expectations
@@ -191,39 +204,68 @@ def validate_unchecked(
         The newest report that quarantines, or else with a broken gate, or else with a failed
         policy, or else the newest of all. The remaining reports are its `others`.
     """
-    catalog = snapshot_catalog(lake)
-    # A snapshot that events created is covered by the validation of the one that it starts from.
-    origins = automatic_patches(lake)
-    newest = catalog.whole(None).snapshot_id
-    requested = snapshot_id or origins.get(newest, newest)
-    checked = checked_snapshots(lake) | origins.keys()
-
-    waiting = [*unchecked_among(catalog, checked), requested]
-    validation = _SnapshotValidation(lake, waiting, options)
-    reports: dict[str, ValidationReport] = {}
-    while waiting:
-        name, *waiting = waiting
-        if name in reports:
-            continue
-        reports[name] = validation.validate(name)
-        checked.add(name)
-        # A quarantine can bring a replaced snapshot back.
-        if validation.new_statuses:
-            waiting = [*unchecked_among(snapshot_catalog(validation.lake), checked), requested]
-    validation.store()
+    reports: list[ValidationReport] = []
+    while True:
+        validation = _validate_waiting(lake, options, snapshot_id, reports)
+        reports += validation.reports
+        if not validation.restore_failing_repeats():
+            break
 
     # The snapshot that stands in for a quarantined one is known only now that all are checked.
-    catalog = snapshot_catalog(validation.lake)
+    catalog = snapshot_catalog(lake)
+    by_subject = group_by(reports, attrgetter("subject"))
     in_order = [
         replace(report, used=catalog.fallback_for(head)) if report.quarantines else report
         for head in catalog.ordered
-        if (report := reports.get(head.snapshot_id))
+        for report in by_subject.get(head.snapshot_id, ())
     ]
     worst = max(
         reversed(in_order),
         key=lambda report: (report.quarantines, bool(report.broken), report.failed),
     )
     return replace(worst, others=tuple(report for report in in_order if report is not worst))
+
+
+def _validate_waiting(
+    lake: Lake, options: ValidationSettings, capture: str | None, done: Sequence[ValidationReport]
+) -> _SnapshotValidation:
+    """Validate and store a capture and all unchecked ones, apart from those that are `done`."""
+    catalog = snapshot_catalog(lake)
+    # A snapshot that events created is covered by the validation of the one that it starts from.
+    origins = automatic_patches(lake)
+    if capture is None:
+        newest = catalog.whole(None).snapshot_id
+        capture = origins.get(newest, newest)
+        if series := repeats_by_snapshot(lake).get(capture):
+            capture = series[-1].name
+    repeat = find_repeat(lake, capture)
+    requested = [] if repeat else [capture]
+    checked = checked_snapshots(lake) | origins.keys()
+    validated = {name for report in done for name in report.captures}
+    repeats = unchecked_repeats(lake)
+    if repeat and repeat not in repeats:
+        repeats = sorted([*repeats, repeat], key=attrgetter("start"))
+
+    waiting = [*unchecked_among(catalog, checked), *requested]
+    validation = _SnapshotValidation(lake, waiting, options)
+    while waiting:
+        name, *waiting = waiting
+        if name in validated:
+            continue
+        validation.validate(name)
+        validated.add(name)
+        checked.add(name)
+        # A quarantine can bring a replaced snapshot back.
+        if validation.new_statuses:
+            waiting = [*unchecked_among(snapshot_catalog(validation.lake), checked), *requested]
+    # A snapshot's repeats are all alike, and so take one validation.
+    valid = {head.snapshot_id for head in snapshot_catalog(validation.lake).valid}
+    remaining = (each for each in repeats if each.name not in validated)
+    for name, series in group_by(remaining, attrgetter("snapshot_id")).items():
+        if name in valid:
+            validation.validate(name, series)
+    validation.store()
+    return validation
 
 
 def validate_snapshot(
@@ -239,11 +281,15 @@ def validate_snapshot(
         InputError: there is no such snapshot, or it is half written.
         MissingColumnsError: a table lacks columns.
     """
-    name = snapshot_catalog(lake).whole(snapshot_id).snapshot_id
+    repeat = find_repeat(lake, snapshot_id) if snapshot_id else None
+    name = repeat.snapshot_id if repeat else snapshot_catalog(lake).whole(snapshot_id).snapshot_id
     validation = _SnapshotValidation(lake, [name], options)
-    report = validation.validate(name)
+    validation.validate(name, [repeat] if repeat else ())
     validation.store()
-    return report
+    validation.restore_failing_repeats()
+    if not validation.reports:
+        return validate_snapshot(lake, snapshot_id, options)
+    return validation.reports[0]
 
 
 class _SnapshotValidation:
@@ -267,10 +313,20 @@ class _SnapshotValidation:
         self._ordered_messages = cache(partial(ordered_messages_table, lake))
         self._reusable: dict[str, ValidationReport | None] = {}
         self._validations: list[tuple[ValidationReport, ValidatedSnapshot]] = []
+        self._failing_repeats: list[Repeat] = []
 
-    def validate(self, name: str) -> ValidationReport:
+    @property
+    def reports(self) -> list[ValidationReport]:
+        return [report for report, _ in self._validations]
+
+    def validate(self, name: str, repeats: Sequence[Repeat] = ()) -> None:
+        """Validate a snapshot, or else some of its `repeats`."""
         loaded_at = self.lake.rows(SNAPSHOTS.name, c.SNAPSHOT_ID, [name])[0][c.LOADED_AT]
-        report, digest = self._run_or_reuse_gates(name)
+        report, digest = self._run_or_reuse_gates(name, is_repeat=bool(repeats))
+        if repeats and report.quarantines:
+            # A new gate must not quarantine the days before these captures.
+            self._failing_repeats += repeats
+            return
         serialized = None
         if digest and not report.reused_from:
             serialized = serialize_reusable_report(report)
@@ -278,21 +334,37 @@ class _SnapshotValidation:
 
         # Assertions depend on the traffic, so they are not part of a reusable report.
         if self._options.assertions:
-            checked = self._options.assertions.of_snapshot(name, is_valid=not report.quarantines)
+            start = repeats[-1].valid_from if repeats else None
+            checked = self._options.assertions.of_snapshot(
+                name, start, is_valid=not report.quarantines
+            )
             report = _with_results(report, checked)
+        report = replace(report, repeats=tuple(repeat.name for repeat in repeats))
         report = self._publish_or_quarantine(report)
         snapshot = ValidatedSnapshot(name, loaded_at, digest if serialized else None, serialized)
         self._validations.append((report, snapshot))
-        return report
 
-    def _run_or_reuse_gates(self, name: str) -> tuple[ValidationReport, str | None]:
+    def restore_failing_repeats(self) -> bool:
+        """Give snapshots to the repeats that need quarantining; return whether there are any."""
+        restore_repeats(self._stored, self._failing_repeats, unchecked=True)
+        follow_quarantine = bool(self.new_statuses) and restore_displaced(self._stored)
+        return follow_quarantine or bool(self._failing_repeats)
+
+    def _run_or_reuse_gates(
+        self, name: str, *, is_repeat: bool
+    ) -> tuple[ValidationReport, str | None]:
         """Return a new or reused report, and the key under which it can be cached, if any."""
         options = self._options
         gates = self._gates
         subject = Subject(GateScope.TOPOLOGY, name)
         started = time.monotonic()
         rows = read_gate_tables(
-            self.lake, name, options.in_memory_rows, options.standbys, self._ordered_messages
+            self.lake,
+            name,
+            options.in_memory_rows,
+            options.standbys,
+            self._ordered_messages,
+            is_repeat=is_repeat,
         )
 
         # A cached report lacks the results of Great Expectations, which a project wants to store.
@@ -531,18 +603,29 @@ def evaluate_gates(
             return read_from_lake(name)
 
         gates = gates.without_other_data(lambda name: read_table(name).columns)
-        tables = tables_for_expectations(read_table, rows, gates)
+        passed = {}
+        if not (snapshot_id or options.project.wants_results):
+            passed = passing_results(gates, rows.arrow)
+        others = tuple(gate for gate in gates.expectations if gate.id not in passed)
+        remaining = replace(gates, expectations=others)
+        tables = tables_for_expectations(read_table, rows, remaining)
         if options.project.wants_results:
             tables = {name: replace(table, is_published=True) for name, table in tables.items()}
         if not snapshot_id:  # The rules on a snapshot must see only that snapshot's rows.
             inputs = replace(inputs, read_table=read_from_lake)
 
         gx_results: NativeResults = {}
-        results = run_expectations_and_rules(gates, tables, inputs, gx_results)
+        evaluated = run_expectations_and_rules(remaining, tables, inputs, gx_results)
+        by_gate = passed | {result.gate: result for result in evaluated}
+        results = [by_gate[gate.id] for gate in (*gates.expectations, *gates.rules)]
         report = ValidationReport.of(subject, results, started, gates.notes)
         options.project.keep(report.validation_id, gates, gx_results)
 
-        has_no_rows = partial(selects_no_rows, tables)
+        def has_no_rows(gate: Expectation) -> bool:
+            from clwl_spark.lakehouse.validate.expectations import selects_no_rows
+
+            return selects_no_rows(tables, gate)
+
         coverage = Coverage(source, read_from_lake, has_no_rows, paths, snapshot_id)
         return coverage.applied_to(report, gates)
 
@@ -555,7 +638,11 @@ def run_expectations_and_rules(
     Great Expectations' own results are added to `native`. The SQL engines are closed afterwards.
     """
     with closing(gate_input):
-        results = run_expectations(gates.expectations, tables, native)
+        results = []
+        if gates.expectations:
+            from clwl_spark.lakehouse.validate.expectations import run_expectations
+
+            results = run_expectations(gates.expectations, tables, native)
         return results + run_rules(gates.rules, gate_input)
 
 
@@ -570,6 +657,8 @@ def tables_for_expectations(
 def _table_for_expectations(
     name: str, gates: Sequence[Expectation], read: Callable[[str], DataFrame], rows: SnapshotRows
 ) -> TableRows:
+    from clwl_spark.lakehouse.validate.expectations import TableRows
+
     def read_frame() -> DataFrame:
         return rows.spark[name] if name in rows.spark else read(name)
 

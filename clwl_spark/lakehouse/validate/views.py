@@ -348,13 +348,16 @@ def read_gate_tables(
     max_rows: int,
     standbys: Standbys = NO_STANDBYS,
     ordered: Callable[[], pa.Table] | None = None,
+    *,
+    is_repeat: bool = False,
 ) -> SnapshotRows:
     """Read the tables that a snapshot's quality gates query, into memory if all are small.
 
-    `ordered` lets several snapshots share one `ordered_messages_table`.
+    `ordered` lets several snapshots share one `ordered_messages_table`. With `is_repeat`, the rows
+    are those of a later capture that equals the snapshot, which is then also the previous one.
     """
     arrow, frames = _read_snapshot_tables(lake, snapshot_id, max_rows)
-    read_previous = _previous_tables(lake, snapshot_id)
+    read_previous = _previous_tables(lake, snapshot_id, is_repeat=is_repeat)
     read_current = arrow.__getitem__ if arrow else Snapshot.of(lake, snapshot_id).select
     lost = losses.find_losses(read_previous, read_current)
 
@@ -362,7 +365,9 @@ def read_gate_tables(
         return frame_from_arrow(lake.spark, derive(lambda name: to_arrow(frames[name])))
 
     derived = {
-        QUEUE_STATUS_BEFORE: partial(_previous_queue_status, lake, snapshot_id, frames),
+        QUEUE_STATUS_BEFORE: partial(
+            _previous_queue_status, lake, snapshot_id, frames, is_repeat=is_repeat
+        ),
         put_authority.TABLE: partial(on_driver, _put_authority_table),
         ORDERED_WORDS: partial(count_ordered_messages, lake),
         losses.TABLE: partial(frame_from_arrow, lake.spark, lost),
@@ -421,7 +426,9 @@ def _read_snapshot_tables(
     return arrow, LazyFrames({name: partial(read_with_group_rows, name) for name in names})
 
 
-def _previous_tables(lake: TableSource, snapshot_id: str) -> losses.ReadTable:
+def _previous_tables(lake: TableSource, snapshot_id: str, *, is_repeat: bool) -> losses.ReadTable:
+    if is_repeat:
+        return Snapshot.of(lake, snapshot_id).select
     catalog = snapshot_catalog(lake, or_empty=True)
     starts = {head.snapshot_id: head.valid_from for head in catalog.ordered}
     start = starts.get(snapshot_id)
@@ -471,7 +478,7 @@ def _application_findings_table(table: losses.ReadTable) -> pa.Table:
 
 
 def _previous_queue_status(
-    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame]
+    lake: TableSource, snapshot_id: str, frames: Mapping[str, DataFrame], *, is_repeat: bool
 ) -> DataFrame:
     """Return the QSTATUS rows of the valid configuration snapshot before this one.
 
@@ -481,7 +488,7 @@ def _previous_queue_status(
     """
     catalog = snapshot_catalog(lake)
     head = catalog.whole(snapshot_id)
-    earlier = catalog.fallback_for(head)
+    earlier = snapshot_id if is_repeat else catalog.fallback_for(head)
     rows = lake.read_or_empty(QUEUE_STATUS.name, c.SNAPSHOT_ID, [earlier or ""])
     if not head.base:
         return rows

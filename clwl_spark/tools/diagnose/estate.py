@@ -18,6 +18,7 @@ from clwl_spark.lakehouse.load.model import FileOptions, LoadFile
 from clwl_spark.lakehouse.load.options import parse_read_options
 from clwl_spark.lakehouse.load.tabular.containers import PlainFile
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import read_repeats
 from clwl_spark.lakehouse.summary.reading import ACCOUNT_TABLES
 from clwl_spark.lakehouse.validate.findings import risk_findings
 from clwl_spark.mq.read.owners import unconfirmed_names
@@ -31,6 +32,7 @@ from clwl_spark.routing.paths.network import Network, open_network
 from clwl_spark.routing.paths.verdicts import describe_assumptions
 from clwl_spark.routing.plans.class_counts import merged_by_class
 from clwl_spark.rows import sum_by
+from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.reading import read_snapshot
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.tables import (
@@ -337,10 +339,14 @@ def _current_status(context: Context, network: Network, files: EvidenceFiles) ->
     heads = context.source.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, [network.snapshot_id])
     # Without any logged time, "9999" makes every snapshot count as older.
     log_end = max(files.logs.latest.values(), default="9999")
+    in_force = snapshot_catalog(context.source, or_empty=True).in_force
     # A snapshot that was built only from the files has no row, and so counts as recent.
     is_recent = all(
         valid_from and valid_from.isoformat() > log_end
         for valid_from in heads[c.VALID_FROM].to_pylist()
+    ) or any(
+        repeat.start.isoformat() > log_end and in_force(repeat.valid_from) == network.snapshot_id
+        for repeat in read_repeats(context.source)
     )
     sources = tuple(f"{reading.source}:" for reading in files.readings)
 

@@ -32,6 +32,7 @@ from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.runs import DONE, newest_run
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.reading import FINDERS, read_account
@@ -522,11 +523,18 @@ def _snapshot_metrics(lake: Lake) -> list[LakeMetric]:
         Sample(ref.valid_from / SECOND, {"snapshot_id": ref.snapshot_id})
         for ref in catalog.refs[-1:]
     ]
+    captures = [head.valid_from or 0 for head in catalog.valid if head.changed_tables is None]
+    captured = [Sample(last_confirmed(lake, start) / SECOND, {}) for start in captures[-1:]]
     name = "clwl_snapshot_valid_from_timestamp_seconds"
     by_status = _by_label("status", dict(sorted(counts.items())))
     return [
         _gauge("clwl_snapshots", "Topology snapshots, by status.", by_status),
         _gauge(name, "When the latest valid snapshot took effect.", valid),
+        _gauge(
+            "clwl_last_capture_timestamp_seconds",
+            "When the last valid capture was taken, even if it changed nothing.",
+            captured,
+        ),
     ]
 
 

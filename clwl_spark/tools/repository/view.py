@@ -15,6 +15,7 @@ from typing import Final
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed
 from clwl_spark.mq.vocabulary import DEFAULT_OBSERVER, QmType
 from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -23,7 +24,7 @@ from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import collect_dicts, frame_from_rows
 from clwl_spark.tables import VIEWS
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.timestamps import format_timestamp
+from clwl_spark.tables.timestamps import format_timestamp, from_epoch_micros, to_epoch_micros
 from clwl_spark.tools.repository.knowledge import describe_where_stopped
 from clwl_spark.tools.repository.model import RecordKind, RepositoryError
 from clwl_spark.tools.repository.objects import OBJECT_TABLES, ObjectKey, ObjectTable
@@ -107,7 +108,7 @@ def repository_view(
 ) -> RepositoryView:
     """Return the cluster objects that a qmgr's repository has, lacks or holds out of date.
 
-    `at` defaults to the start of the last valid snapshot. `name` selects the objects with that name
+    `at` defaults to the time of the last valid capture. `name` selects the objects with that name
     or owner, including those that are not shared or are in other clusters.
 
     Raises:
@@ -116,7 +117,7 @@ def repository_view(
     """
     starts = snapshot_catalog(lake).history(at)
     snapshot_id, valid_from = list(starts.items())[-1]
-    now = at or valid_from
+    now = at or from_epoch_micros(last_confirmed(lake, to_epoch_micros(valid_from)))
     repository = _Repository(lake, qmgr, starts)
     known = [
         key._asdict() | {c.OBSERVER: observer, "attributes": _as_texts(attributes)}

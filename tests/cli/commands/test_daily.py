@@ -60,6 +60,8 @@ def job(first_day, tmp_path, monkeypatch, capsys):
 
 def test_retries_after_each_step_store_the_day_once_and_report_it(job, monkeypatch):
     write_day(2, "GOOD", "TYPO", "TYPO")
+    with Path("dump.mqsc").open("a") as dump:
+        dump.write("DEFINE QLOCAL(SPARE)\n")
     step = daily._step
     for failing in ("validate", "load", "route", "restate", "validate outcomes", "summary"):
         with monkeypatch.context() as patch:

@@ -194,8 +194,8 @@ def test_equal_polls_share_a_snapshot_and_a_change_has_its_own(lake):
         starts = [
             head.valid_from for head in snapshot_catalog(lake.tables).ordered if not head.base
         ]
-        # Each sender's first poll, the outage and its end, and the end of each hour.
-        assert len(starts) == 2 + 2 + 3
+        # Each sender's first poll, and the outage and its end.
+        assert len(starts) == 2 + 2
     assert holes(lake) == []
 
 

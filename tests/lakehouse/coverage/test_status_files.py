@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from clwl_spark.lakehouse.coverage.captures import Capture
 from clwl_spark.lakehouse.coverage.status_files import overdue_saves
 from clwl_spark.lakehouse.stored_snapshots.saves import Save
 from clwl_spark.snapshots.archive.documents import describe_text
@@ -29,7 +28,7 @@ def holes(hours, last_put, has_zone=True, stated=None, dumped_days=1):
         Save(to_epoch_micros(at(hour)), has_zone, hour % 24 != DUMP_HOUR, 0)
         for hour in sorted(hours)
     ]
-    captures = [Capture("", at(hour), None) for hour in daily([DUMP_HOUR], dumped_days)]
+    captures = [at(hour) for hour in daily([DUMP_HOUR], dumped_days)]
     settings = SimpleNamespace(
         max_status_age=stated, max_dump_age=None, max_dump_lag=timedelta(hours=20)
     )

@@ -192,8 +192,8 @@ def test_an_empty_table_does_not_count_as_left_out(lake, tmp_path):
         with pytest.raises(InputError, match="'queues' is empty"):
             lake.ingest(folder, as_of="at")
     (folder / "queues.csv").unlink()
-    lake.ingest(folder, as_of="at")
-    assert len(lake.snapshots()) == 2
+    assert lake.ingest(folder, as_of="at").to_json()["repeat"]
+    assert len(lake.snapshots()) == 1
 
 
 @pytest.mark.core

@@ -10,8 +10,8 @@ import clwl_spark as cw
 from clwl_spark import cli
 from clwl_spark.cli.commands.daily import DailyOptions
 from clwl_spark.errors import InputError, TopologyError, UsageError
-from clwl_spark.lakehouse.ingest import table_captures
 from clwl_spark.lakehouse.job.topology import ingest_topology
+from clwl_spark.lakehouse.stored_snapshots import batches
 from clwl_spark.snapshots import table_history
 from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.reading import as_table
@@ -267,7 +267,7 @@ def test_a_row_with_only_a_time_empties_its_table(lake, ingest):
 
 def test_no_snapshot_starts_before_every_defining_table_has_a_capture(lake, ingest):
     ingest(tables({9: "ENABLED"}), as_of="taken")
-    assert states(lake) == {9: (True, "RETRYING"), 10: (True, "RUNNING"), 24: (True, "RUNNING")}
+    assert states(lake) == {9: (True, "RETRYING"), 10: (True, "RUNNING")}
 
 
 def test_tables_without_times_start_when_stated_or_else_now(lake, ingest):
@@ -293,7 +293,7 @@ def test_a_changed_table_without_times_does_not_rewrite_the_history_of_others(la
 
 
 def test_a_backfill_that_is_killed_is_completed_by_its_retry(lake, ingest, monkeypatch):
-    write = table_captures.commit_snapshots
+    write = batches.commit_snapshots
 
     def write_only_the_first(lake, inspection, heads):
         if lake.exists("snapshots"):
@@ -303,8 +303,8 @@ def test_a_backfill_that_is_killed_is_completed_by_its_retry(lake, ingest, monke
             raise InterruptedError
 
     with monkeypatch.context() as patch:
-        patch.setattr(table_captures, "_ROWS_AT_ONCE", 1)
-        patch.setattr(table_captures, "commit_snapshots", write_only_the_first)
+        patch.setattr(batches, "_ROWS_AT_ONCE", 1)
+        patch.setattr(batches, "commit_snapshots", write_only_the_first)
         with pytest.raises(InterruptedError):
             ingest(tables(), as_of="taken")
     ingest(tables(), as_of="taken")

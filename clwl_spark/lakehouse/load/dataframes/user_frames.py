@@ -60,6 +60,7 @@ from clwl_spark.lakehouse.load.write.writing import (
 from clwl_spark.lakehouse.runs.run_record import RunSummary
 from clwl_spark.lakehouse.runs.runs import outcomes_of_run
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.stored_snapshots.restoring import restore_repeats_of
 from clwl_spark.lakehouse.stored_snapshots.write import (
     SnapshotRow,
     commit_snapshots,
@@ -193,6 +194,8 @@ def ingest_frames(  # noqa: PLR0913
         stored = store_tables(lake, arrow_tables, snapshot, start, SOURCE, policy, columns=columns)
     if stored is None:
         row = _snapshot_row(lake, snapshot, start, has_changed=bool(inspection.changed_content))
+        if inspection.changed_content:
+            restore_repeats_of(lake, snapshot)
         commit_snapshots(lake, inspection, snapshot_frame(lake, row))
     snapshot, inspection, captures = stored or (snapshot, inspection, ())
     if policy:

@@ -19,6 +19,7 @@ from clwl_spark.lakehouse.findings.gates import read_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.runs.runs import finished_runs
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS
+from clwl_spark.lakehouse.stored_snapshots.repeats import last_confirmed
 from clwl_spark.lakehouse.validate.results import KEPT_ROWS, GateFinding, GateResult, Severity
 from clwl_spark.routing.paths.engine import Paths
 from clwl_spark.routing.paths.network import open_network
@@ -87,24 +88,29 @@ class AssertionGates:
     accepted: Collection[str] = ()
     keeps_accepted: bool = False
 
-    def of_snapshot(self, snapshot_id: str, *, is_valid: bool) -> list[GateResult]:
-        """Check the assertions against a snapshot, with the lake's traffic or the stated puts."""
+    def of_snapshot(
+        self, snapshot_id: str, repeated_at: int | None, *, is_valid: bool
+    ) -> list[GateResult]:
+        """Check the assertions against a snapshot, with the lake's traffic or the stated puts.
+
+        `repeated_at` is the time of a later capture with the same rows, if that is to be checked.
+        """
         started = time.monotonic()
         context = self.context
-        assertions = self._due_for(snapshot_id)
+        start = repeated_at or snapshot_catalog(context.source).whole(snapshot_id).valid_from or 0
+        assertions = self._due_for(snapshot_id, start)
         if not is_valid:
             why = "the snapshot has failed other gates, so its paths are not reliable"
             return self._not_evaluated(assertions, why, started)
         found: dict[Assertion, list[_Owned]] = {}
         if assertions:
             paths = Paths(open_network(context.source, snapshot_id), context.routed_rule_set())
-            start = snapshot_catalog(context.source).whole(snapshot_id).valid_from
             before = snapshot_before(context, start)
             report = check_assertions(assertions, paths, before, context=context, puts=self.puts)
             for result in report.results:
                 breach = breach_of_result(result)
                 found[result.assertion] = [_Owned(breach)] if breach else []
-        return [*self._as_gates(found, started), *self._unknown_hosts(snapshot_id)]
+        return [*self._as_gates(found, started), *self._unknown_hosts(snapshot_id, start)]
 
     def of_outcomes(self) -> list[GateResult]:
         """Check each hour of the period. What assumes a failure is checked on its last snapshot."""
@@ -146,12 +152,12 @@ class AssertionGates:
         """Check a period that is not the job's own, and keep what its jobs have accepted."""
         return replace(self, keeps_accepted=True).of_outcomes()
 
-    def _due_for(self, snapshot_id: str) -> list[Assertion]:
+    def _due_for(self, snapshot_id: str, start: int) -> list[Assertion]:
         """Return the assertions that a snapshot's validation checks."""
         source = self.context.source
         assertions = self.intent.assertions
         if not self.is_divided:
-            at = last_instant(source, snapshot_id)
+            at = last_instant(source, snapshot_id, start)
             return due_at(self.intent, at, Snapshot.of(source, snapshot_id))
 
         assertions = [each for each in assertions if not _needs_traffic(each)]
@@ -159,7 +165,7 @@ class AssertionGates:
             return assertions
         catalog = snapshot_catalog(source)
         head = catalog.whole(snapshot_id)
-        at = from_epoch_micros(head.valid_from or 0)
+        at = from_epoch_micros(start)
         if head == catalog.whole(None):
             at = max(at, self._last_capture)
         # Up to the newest put, the jobs' periods have the times at which a snapshot is in force.
@@ -185,7 +191,7 @@ class AssertionGates:
         times = [*filter(None, captures["captured_at"].to_pylist())]
         if captures.num_rows and not any(captures["fingerprint"].to_pylist()):
             return datetime.now(UTC)  # Tables without a time are the current configuration.
-        return max([from_epoch_micros(newest.valid_from or 0), *times])
+        return max([from_epoch_micros(last_confirmed(lake, newest.valid_from or 0)), *times])
 
     def _known_part(self, period: TimeSpan) -> TimeSpan:
         """Close a period's open ends, so that it meets no assertion of a time without any data."""
@@ -317,11 +323,10 @@ class AssertionGates:
             quarantine=False,
         )
 
-    def _unknown_hosts(self, snapshot_id: str) -> list[GateResult]:
+    def _unknown_hosts(self, snapshot_id: str, start: int) -> list[GateResult]:
         """Warn of a window that would excuse nothing, before its night comes."""
         if not self.intent.windows:
             return []
-        start = snapshot_catalog(self.context.source).whole(snapshot_id).valid_from or 0
         ahead = [each for each in self.intent.windows if self.intent.times_of(each).end > start]
         qmgrs = Snapshot.of(self.context.source, snapshot_id).qmgrs() if ahead else ()
         rows = tuple(

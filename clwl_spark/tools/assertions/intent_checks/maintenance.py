@@ -86,12 +86,13 @@ def due_at(intent: Intent, at: datetime, snapshot: Snapshot) -> list[Assertion]:
     return [each for each in in_force if not windows_of_whole(each.statement.fact, windows, queues)]
 
 
-def last_instant(source: TableSource, snapshot_id: str) -> datetime:
+def last_instant(source: TableSource, snapshot_id: str, start: int | None = None) -> datetime:
     """Return when a snapshot was last in force, which for the newest is now.
 
     Its start would not do, because a host that is never resumed was suspended within a window.
+    `start` is the time of a later capture that repeats it.
     """
     catalog = snapshot_catalog(source)
-    start = catalog.whole(snapshot_id).valid_from or 0
+    start = start or catalog.whole(snapshot_id).valid_from or 0
     end = next((ref.valid_from for ref in catalog.refs if ref.valid_from > start), None)
     return datetime.now(UTC) if end is None else from_epoch_micros(end - 1)
