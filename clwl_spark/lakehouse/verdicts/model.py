@@ -272,9 +272,8 @@ class PeriodVerdict:
             return self._of_messages
         check = self.failed_checks[0]
         text = check.text
-        dates = {day.put_date for day in self.days}
-        if len(dates) > 1 and check.since and check.subject != OUTDATED_GATES:
-            text = f"on {check.since.astimezone(self.zone):%Y-%m-%d}, {text}"
+        if check.subject != OUTDATED_GATES:
+            text = self._day_of(check) + text
         is_gate = check.kind == FindingKind.GATE and check.subject != OUTDATED_GATES
         kind = _FailedGate if is_gate else Assessment
         return kind(check.verdict, text, self._of_messages.assumption)
@@ -308,6 +307,13 @@ class PeriodVerdict:
     def _open(self, *kinds: FindingKind) -> list[PeriodFinding]:
         """Return the findings of some kinds that rule out an OK."""
         return [each for each in self.findings if each.kind in kinds and each.verdict != Verdict.OK]
+
+    def _day_of(self, finding: PeriodFinding) -> str:
+        """Return "on DATE, " for a finding; blank if the period has only one day."""
+        dates = {day.put_date for day in self.days}
+        if len(dates) > 1 and finding.since:
+            return f"on {finding.since.astimezone(self.zone):%Y-%m-%d}, "
+        return ""
 
     def _noted(self, subject: str) -> list[PeriodFinding]:
         notes = (each for each in self.findings if each.subject == subject)
@@ -380,7 +386,7 @@ class PeriodVerdict:
         lead = ". New since the last job:" if worst.key in self.new_keys else ";"
         # The sentence has just named the messages.
         amount, _, fate = worst.text.split(" ", 2)
-        text += f"{lead} {amount} {fate}"
+        text += f"{lead} {self._day_of(worst)}{amount} {fate}"
         episode = worst.episode or worst.key
         same_cause = sum(
             each.actual or 0 for each in others if (each.episode or each.key) == episode

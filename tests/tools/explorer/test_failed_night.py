@@ -1,11 +1,15 @@
 """The first screen says what went wrong, when and why, although all is well now. In Chromium."""
 
+import re
+
 import pytest
 from playwright.sync_api import expect
 from support.lakes import served_lakes
-from support.lakes.overloaded_days import build_overloaded_days
+from support.lakes.overloaded_days import HEALTHY, build_overloaded_days, run_night
 from support.lakes.templates import run_embedded
 from tools.explorer.test_tasks import assert_accessible, region
+
+import clwl_spark as cw
 
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
@@ -38,3 +42,14 @@ def test_the_explorer_and_the_report_open_with_the_periods_verdict(spark, page, 
         assert_tells_the_overload(report)
         expect(report.locator(".chart", has_text="PAY.IN: arr")).to_contain_text("not as intended")
         assert report.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+
+def test_a_standbys_chart_names_the_change_and_its_count_is_by_the_hour(spark, page, tmp_path):
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        run_night(lake, tmp_path, HEALTHY, ranked=(10, 12))
+    with served_lakes.serving(spark, tmp_path / "lake") as client:
+        page.goto(client.url)
+        expect(page.locator(".episode")).to_contain_text(re.compile("480 of 480.*in each hour"))
+        page.goto(f"{client.url}?object=PAY.IN")
+        for words in ("on DR1: CLWLRANK(0) -> CLWLRANK(1)", "960 arrived", "not as intended"):
+            expect(page.locator("#map .chart")).to_contain_text(words)

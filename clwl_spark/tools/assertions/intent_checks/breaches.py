@@ -307,8 +307,12 @@ class Causes:
             hours = f"; the worst of {len(run)} hours" if run[1:] else ""
             text += f" (limit {statement.fact.most:,}{hours})"
         else:
-            varies = any(bad.claim != worst.claim for bad in run)
-            text = f"{worst.claim}{' in the worst hour' if varies else ''} {self._times(run)}"
+            text = worst.claim
+            if any(bad.claim != worst.claim for bad in run):
+                text += " in the worst hour"
+            elif run[1:] and isinstance(statement.fact, StandbyFact):
+                text += " in each hour"  # Unlike a share, its count is not that of the whole run.
+            text += f" {self._times(run)}"
         if isinstance(statement.fact, ShareFact):
             text += f" (intended: {_share_text(statement)})"
             is_high = (worst.actual or 0) > required_value(statement).target
