@@ -123,6 +123,7 @@ _HISTORY: _Shape = {
     "changes": [str],
     "applies": _all(str, "since? until?"),
     "progress": _all({"*": float}, "before after"),
+    "no_reader": _all(float, "before after"),
     "longest_delay_seconds": _all(float, "before after"),
     "problems": _all([_ENDING | {"messages": float}], "before after"),
     "transmission_queues": _all([_QUEUE_DEPTH], "before after"),

@@ -125,7 +125,7 @@ function replayedCounts(effect) {
 
 /** A document of `clwl what-if`, with the figures of its method and what that method offers next. */
 const effectBody = (effect, figures, ...controls) => [
-  verdict(withOwnPutsLast(effect)),
+  verdict(withOwnPutsLast(effect), effect.dispositions.some((x) => x.disposition === "no_reader" && x.after > x.before)),
   figures,
   table("Flows that stop arriving", [...putColumns(), column("Result", "text")], stoppedFlows(effect), { most: 4 }),
   effect.notes.map((x) => h("p.hint", {}, x)),

@@ -17,10 +17,11 @@ export const timesForm = (now, replay) => keptForm("times", [now.start, now.end,
   return form;
 });
 
-function progressTable({ progress, longest_delay_seconds: delays }) {
+function progressTable({ progress, no_reader: unread, longest_delay_seconds: delays }) {
   const rows = Object.entries(LABELS)
     .filter(([key]) => key in ALWAYS_SHOWN || progress.before[key] || progress.after[key])
     .map(([key, label]) => ({ label, before: count(progress.before[key]), after: count(progress.after[key]) }));
+  if (unread.before || unread.after) rows.splice(2, 0, { label: "Of the arrivals, without a reader", before: count(unread.before), after: count(unread.after) });
   const [before, after] = SIDES.map((side) => (delays[side] ? duration(delays[side] / 60, Math.ceil) : "none"));
   rows.push({ label: "Longest delay", before, after });
   const sideColumn = (name, key) => ({ ...column(name, key), isNumber: true });
@@ -40,7 +41,7 @@ function queueTable({ transmission_queues: queues }) {
 export function replayedPeriod(result) {
   const { since, until } = result.applies;
   return [
-    verdict(result, result.problems.after.length > 0),
+    verdict(result, result.problems.after.length > 0 || result.no_reader.after > result.no_reader.before),
     since && h("p.muted", {}, `The changes apply from ${time(since)}${until ? ` until ${time(until)}` : ""}. Both sides are simulated.`),
     progressTable(result),
     queueTable(result),

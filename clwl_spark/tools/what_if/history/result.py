@@ -74,6 +74,7 @@ class Outcome:
     def to_json(self) -> Row:
         return {
             "progress": self.progress,
+            "no_reader": self.dispositions.totals.get(Disposition.NO_READER, 0),
             "longest_delay_seconds": self.dispositions.delays.longest,
             "problems": self.dispositions.to_json()["problems"],
             "transmission_queues": json_list(self.queues),
