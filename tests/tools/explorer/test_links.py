@@ -29,6 +29,7 @@ _DROPPED = """([name, text]) => {
     transfer.items.add(new File([text], name, {lastModified: 0}));
     return transfer;
 }"""
+_FITS = "(part) => part.scrollWidth <= part.clientWidth"
 _OFF_SCREEN = """() => [...document.querySelectorAll("button, input, select")]
     .filter((control) => control.checkVisibility() && !control.closest("table, .graph"))
     .filter((control) => ((box) => box.left < 0 || box.right > innerWidth)(control.getBoundingClientRect()))
@@ -102,6 +103,8 @@ def assert_fits_a_phone(page):
     page.set_viewport_size({"width": 390, "height": 800})
     shown(page)
     assert page.evaluate(_OFF_SCREEN) == []
+    for part in page.locator(".graph:visible").or_(region(page, "Where they ended")).all():
+        page.wait_for_function(_FITS, arg=part.element_handle())
     for chart in page.locator(".chart svg").all():
         assert chart.bounding_box()["width"] > 0.85 * float(chart.get_attribute("width"))
     page.set_viewport_size({"width": 1366, "height": 768})
@@ -162,6 +165,23 @@ def test_a_rehearsal_keeps_its_times_and_has_one_verdict(tutorial, page, capsys)
     page.keyboard.press("Enter")
     expect(page.locator("#changes li")).to_have_count(2)
     expect(page.get_by_label("Start (UTC)")).to_have_value("2026-09-23 10:00")
+
+
+def test_a_replay_with_stopped_consumers_is_not_green(tutorial, page):
+    change = {"change": "STOP CONSUMERS(PARCEL.BOOK) ON DEPOT1", "since": "2026-09-23"}
+    visit(page, tutorial, change)
+    expect(page.locator(".effect .verdict.warn")).to_have_count(1)
+    page.get_by_role("button", name="Replay the period").click()
+    unread = rows(page, "Replayed messages").filter(has_text="without a reader")
+    expect(unread.locator("td.number")).to_have_text(["0", "790"])
+    expect(page.locator(".effect .verdict.warn")).to_have_count(1)
+
+
+def test_a_rehearsal_is_not_blamed_for_another_days_failures(tutorial, page):
+    times = {"method": "history", "start": "2026-09-23T10:00:00Z", "end": "2026-09-23T14:00:00Z"}
+    visit(page, tutorial, {"change": "SUSPEND QMGR(DEPOT2) CLUSTER(FREIGHT)"} | times)
+    expect(rows(page, "Replayed messages").filter(has_text="Failed")).to_contain_text("143143")
+    expect(page.locator(".effect .verdict strong")).to_have_text("OK")
 
 
 def test_an_exact_replay_has_its_own_figures_and_command(tutorial, page, capsys):
@@ -245,6 +265,7 @@ def test_the_first_page_can_be_read_with_a_keyboard_in_a_low_window(tutorial, pa
     visit(page, tutorial, {})
     expect(page.locator(".episode").first).to_be_in_viewport(ratio=1)
     expect(page.locator(".episode").first).to_contain_text("DEPOT1")
+    expect(page.locator("#period .verdict")).to_contain_text(TUESDAY["since"])
     page.locator("#timeline summary").first.focus()
     page.keyboard.press("Enter")
     expect(page.locator("#timeline details[open]")).to_contain_text("2026-09-21")
@@ -322,15 +343,21 @@ def test_a_dropped_file_goes_to_the_open_page_once(tutorial, page):
 
 def test_the_search_finds_kept_values_and_admits_a_failure(spark, page, tmp_path):
     puts = tmp_path / "puts.csv"
-    puts.write_text("qmgr,put_time,object_name,kind\nGATE,2026-09-14T07:00:00Z,LOANS,Loan\n")
+    lines = [f"GATE,2026-09-14T07:0{minute}:00Z,LOANS,Loan\n" for minute in range(3)]
+    puts.write_text("".join(["qmgr,put_time,object_name,kind\n", *lines]))
     with cw.lake(tmp_path / "lake", spark=spark) as lake:
         Capture(0).ingest(lake, tmp_path)
     served_lakes.run(tmp_path / "lake", "load", puts, "--keep-columns", "kind")
+    served_lakes.run(tmp_path / "lake", "route")
     with served_lakes.serving(spark, tmp_path / "lake") as client:
         visit(page, client, {"view": "review"})
         results = page.get_by_label("Search results")
         page.get_by_role("searchbox").fill("loan")
         expect(results.get_by_role("link")).to_have_text(["LOANSqueue", "Loanfind this message"])
+        results.get_by_role("link", name="find this message").click()
+        expect(page.locator(".notice.warn")).to_contain_text("3 messages match Loan")
+        expect(page.locator(".effect")).to_have_count(3)
+        shown(page)
     page.get_by_role("searchbox").fill("A-1001")
     expect(results).to_contain_text("cannot be reached")
 

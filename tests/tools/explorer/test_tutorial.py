@@ -73,6 +73,8 @@ def shown_sums(page, title):
 
 def settle(page):
     expect(page.locator("footer code")).to_be_visible()
+    # Some tables have no placeholder while they load, and their links would be missed.
+    page.wait_for_load_state("networkidle")
     expect(page.locator(".loading")).to_have_count(0)
     expect(page.get_by_role("alert")).to_have_count(0)
 

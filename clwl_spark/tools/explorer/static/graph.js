@@ -1,12 +1,14 @@
-// Draw boxes and arrows from left to right. The browser measures the boxes, and dagre places them.
+// Draw boxes and arrows from left to right, or downwards on a phone. The browser measures the boxes, and dagre places them.
 
 import { h, roving, svg } from "./dom.js";
 import { Graph, layout } from "./vendor/dagre.esm.js";
 
 const SMALLEST_SCALE = 0.78; // a drawing that would need smaller text scrolls instead
 const LARGEST_SCALE = 1.15;
+const PHONE = matchMedia("(max-width: 600px)");
 
 const sizeOf = (element) => ({ width: element.offsetWidth, height: element.offsetHeight });
+const transposed = ({ x, y, width, height }) => ({ x: y, y: x, width: height, height: width });
 const place = (element, box) => Object.assign(element.style, { left: `${box.x - box.width / 2}px`, top: `${box.y - box.height / 2}px` });
 
 /** A curve from the side of one box to the side of another, level where it passes its label. */
@@ -27,20 +29,23 @@ function wire(edge, route, from, to) {
     edge.hasArrow && svg("polygon", { points: `${tip.x},${tip.y} ${end.x},${end.y - 4.5} ${end.x},${end.y + 4.5}` }));
 }
 
-function arrange(sheet, nodes, edges, gap) {
+/** A downward drawing is laid out from left to right too, and then mirrored along its diagonal. */
+function arrange(sheet, nodes, edges, gap, isDownward) {
+  const turn = isDownward ? transposed : (box) => box;
   const model = new Graph({ multigraph: true }).setGraph({ rankdir: "LR", nodesep: 12, edgesep: 6, ranksep: gap, marginx: 6, marginy: 6 });
-  for (const x of nodes) model.setNode(x.id, sizeOf(x.element));
+  for (const x of nodes) model.setNode(x.id, turn(sizeOf(x.element)));
   // dagre stacks siblings from the bottom up.
-  [...edges.entries()].reverse().forEach(([at, x]) => model.setEdge(x.from, x.to, { ...(x.label && sizeOf(x.label)), labelpos: "c", minlen: x.span ?? 1 }, `edge${at}`));
+  [...edges.entries()].reverse().forEach(([at, x]) => model.setEdge(x.from, x.to, { ...(x.label && turn(sizeOf(x.label))), labelpos: "c", minlen: x.span ?? 1 }, `edge${at}`));
   layout(model);
-  for (const x of nodes) place(x.element, model.node(x.id));
+  for (const x of nodes) place(x.element, turn(model.node(x.id)));
   const wires = edges.map((x, at) => {
     const route = model.edge(x.from, x.to, `edge${at}`);
-    if (x.label) place(x.label, route);
+    if (x.label) place(x.label, turn(route));
     return wire(x, route, model.node(x.from), model.node(x.to));
   });
-  const { width, height } = model.graph();
-  sheet.prepend(svg("svg", { width, height, "aria-hidden": "true" }, wires));
+  const { width, height } = turn(model.graph());
+  sheet.querySelector(":scope > svg")?.remove();
+  sheet.prepend(svg("svg", { width, height, "aria-hidden": "true" }, svg("g", isDownward ? { transform: "matrix(0 1 1 0 0 0)" } : {}, wires)));
   return { width, height };
 }
 
@@ -53,9 +58,14 @@ export function graph(name, nodes, edges, { gap = 60, fitsHeight = false } = {})
   const scaled = h("div", {}, sheet);
   const frame = roving(h("div.graph", { role: "group", "aria-label": name }, scaled));
   let size;
+  let wasPhone;
   const fit = () => {
     if (!frame.offsetWidth || !nodes.length) return;
-    size ??= arrange(sheet, nodes, edges, gap);
+    if (wasPhone !== PHONE.matches) {
+      wasPhone = PHONE.matches;
+      size = arrange(sheet, nodes, edges, gap, false);
+      if (wasPhone && size.width > size.height) size = arrange(sheet, nodes, edges, gap, true);
+    }
     const room = Math.min((frame.offsetWidth - 20) / size.width, fitsHeight ? (frame.offsetHeight - 4) / size.height : 1);
     const scale = Math.max(SMALLEST_SCALE, Math.min(room, LARGEST_SCALE));
     sheet.style.scale = scale;

@@ -33,7 +33,7 @@ function messageCard(message) {
   const target = message.object_name == null ? "a queue that is not named" : link({ ...selectPut(message), snapshot: hops[0]?.snapshot_id ?? "" }, putText(message));
   const candidates = hops.flatMap(({ hop, qmgr, dest_qmgr: chosen, channel, candidates: rows }) =>
     rows.map((row) => ({ ...row, hop, qmgr, isChosen: row.dest_qmgr === chosen && (row.is_local || row.channel === channel) })));
-  return h("div.effect", {},
+  return h("div.effect.message", {},
     h("h1", { "data-announce": "" }, message.summary),
     h("p", {}, "Put", message.qmgr && ` on ${message.qmgr}`, message.put_time && ` at ${time(message.put_time)}`, " to ", target,
       ends.length > 0 && `. The result is ${EVIDENCE[message.evidence]}`, "."),

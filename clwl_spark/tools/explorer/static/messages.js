@@ -75,7 +75,7 @@ export function messageList({ history, period: covered }, id) {
   const [total, which] = cause ? [cause.routed_messages, `met ${causeName(cause)}`] : byProgress.get(id);
   return [
     h("h1", { "data-announce": "" }, `${counted(total, "message")} ${which}`, h("span.muted", {}, ` ${periodText(covered)}`)),
-    cause && h("p.lead", {}, cause.summary),
+    cause && h("p.lead", {}, h("strong", {}, "Cause: "), cause.summary),
     history.basis && h("p.source", {}, history.basis),
     messageTable(id, which, total),
   ];

@@ -40,7 +40,7 @@ function card(x) {
   const results = [[x.sent, "sent late"], [x.moved, "reallocated"], [x.waiting, "still waiting"], [x.failed, "failed"]].filter(([n]) => n).map(([n, text]) => `${count(n)} ${text}`);
   const start = Date.parse(x.started_at);
   return h(`li.card.outage.${tone}`, {},
-    h("p", {}, h("strong", {}, x.outage), " ", tag(tone, label), ` ${x.cause}${x.channels > 1 ? `, ${x.channels} channels` : ""}`),
+    h("p", {}, h("strong", {}, x.outage), " ", tag(tone, label), ` ${x.cause.toLowerCase().replaceAll("_", " ")}${x.channels > 1 ? `, ${x.channels} channels` : ""}`),
     h("div.backlogs", { role: "img", "aria-label": `Backlog with a peak of ${count(x.peak_backlog)}` }, area(x, [start, start + 1.05 * (lastTime(x) - start) + 1], x.peak_backlog, { width: "100%" })),
     h("p.source", {}, `${time(x.started_at)} ${x.ended_at ? `to ${time(x.ended_at)}` : "with no end recorded"}`),
     h("p", {}, `Peak ${count(x.peak_backlog)}: ${results.join(", ")}.`, x.longest_delay_seconds > 0 && ` Longest wait: up to ${delay(x.longest_delay_seconds)}.`,

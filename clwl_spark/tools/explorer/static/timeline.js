@@ -125,9 +125,16 @@ function axis({ steps, end, step, place }) {
 }
 
 /** Shade the times of some findings behind the bars. One outside the axis is marked at its edge. */
-function bands(findings, pattern, scale) {
+function bands(findings, pattern, scale, label) {
   const spans = findings.map(({ since, until }) => [since ? Date.parse(since) : scale.start, until ? Date.parse(until) : scale.end]);
-  return h("div.doubts", { "aria-hidden": "true" }, spans.map(([start, end]) => h(`i.fill.${pattern}`, { style: scale.place(start, end - start) })));
+  // Findings of one episode overlap, and their labels would too.
+  const merged = [];
+  for (const [start, end] of spans.toSorted(([a], [b]) => a - b)) {
+    const last = merged.at(-1);
+    if (last && start <= last[1]) last[1] = Math.max(last[1], end);
+    else merged.push([start, end]);
+  }
+  return h("div.doubts", { "aria-hidden": "true" }, merged.map(([start, end]) => h(`i.fill.${pattern}`, { style: scale.place(start, end - start) }, label && h("span", {}, label))));
 }
 
 function headline({ history: { messages, progress: x, evidence }, dispositions_expected: isExpected, doubts }) {
@@ -153,7 +160,7 @@ function chart({ history, doubts, episodes }, now, pixels) {
   };
   const columns = [column("From", "from"), column("Result", (x) => RESULTS[resultOf(x)]), column("Cause", (x) => names.get(x.cause)), column("Messages", "messages")];
   return section("Arrivals and failures", columns, history.bars,
-    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, bands(doubts, "doubtful", scale), bands(breaches, "breached", scale), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
+    h(`div.frame${history.outages.length ? ".held" : ""}`, {}, bands(doubts, "doubtful", scale), bands(breaches, "breached", scale, "broken assertion"), h("p", {}, "Snapshots"), snapshotMarks(history.marks, scale, pixels), lanes(series, scale, now.cause),
       history.outages.length > 0 && backlogLane(history.outages, scale), h("p", {}, `Per ${length(scale.width)}`), axis(scale)),
     coverageLanes(history.coverage, scale),
     roving(h("ul.key", { "aria-label": "Series" }, series.map(entry), doubts.length > 0 && h("li", {}, h("i.fill.doubtful"), " doubtful period"), breaches.length > 0 && h("li", {}, h("i.fill.breached"), " broken assertion"), coverageKey(history.coverage), !SAVED && h("li.how", {}, "To select a period, drag or click the axis"))));

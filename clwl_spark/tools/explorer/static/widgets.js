@@ -174,7 +174,7 @@ export function firstRows(title, rows, most, draw) {
 export function table(title, columns, rows, { most = 8, action, note, name = title, onDownload = () => downloadCsv(title, columns, rows) } = {}) {
   if (!rows.length) return null;
   const kind = (x) => (x.isNumber ? ".number" : "");
-  const cell = (x, row) => h(`td${kind(x)}${/^\S{1,16}$/.test(x.value(row)) ? ".short" : ""}`, {}, x.draw ? x.draw(row) : String(x.value(row) ?? ""));
+  const cell = (x, row) => h(`td${kind(x)}${/^\S{1,16}$/.test(x.value(row)) ? ".short" : ""}`, { "data-column": x.name }, x.draw ? x.draw(row) : String(x.value(row) ?? ""));
   const line = (row) => h("tr", {}, columns.map((x) => cell(x, row)), action && h("td.number", {}, action(row)));
   const head = h("tr", {}, columns.map((x) => h(`th${kind(x)}`, { scope: "col" }, x.name)), action && h("td"));
   const draw = (shown) => roving(h("table", {}, h("thead", {}, head), h("tbody", {}, shown.map(line))));
