@@ -13,7 +13,6 @@ from clwl_spark import errors
 from clwl_spark.cli.base.exit_codes import ANYTHING_ELSE, BAD_INPUT
 from clwl_spark.spark.java_errors import Py4JJavaError, Py4JNetworkError
 from clwl_spark.spark.libraries import describe_import_error
-from clwl_spark.tables.backlogs import OVERDRAWN
 from clwl_spark.tables.portable import error_condition
 
 _VERBOSE_HINT: Final = "run with --verbose for more"
@@ -48,7 +47,6 @@ _ADVICE: Final[tuple[tuple[str, str, int], ...]] = (
         BAD_INPUT,
     ),
     (r"DELTA_CONFIGURE_SPARK_SESSION", errors.CONFIGURE_DELTA, BAD_INPUT),
-    (OVERDRAWN, "that changes no row of outcomes or hops", BAD_INPUT),
     (r"DELTA_VIOLATE_CONSTRAINT", "a row violates a table constraint; correct it", BAD_INPUT),
     (
         r"DELTA_NOT_NULL_CONSTRAINT|NOT_NULL_ASSERT_VIOLATION",
