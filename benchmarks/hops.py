@@ -11,10 +11,11 @@ import shutil
 import statistics
 from pathlib import Path
 
-from deltalake import DeltaTable
 from lakes import WORK, fresh_copy
 from processes import timed_process
 from what_if import ESTATES, measure
+
+import clwl_spark as cw
 
 COMMANDS = {"route": "messages", "route --hops 8": "hops"}
 """Each command, and the table whose rows its time is divided by."""
@@ -58,7 +59,8 @@ def main() -> None:
     for command, table in [*COMMANDS.items()] * options.runs:
         copy = fresh_copy(lake)
         run = measure(str(copy), *command.split())
-        rows = DeltaTable(copy / table).count()
+        with cw.lake(copy) as routed:
+            rows = routed.table(table).count()
         runs[command].append({"seconds": run["seconds"], "mib": run["mib"], "rows": rows})
     if options.runs:
         plain, hops = (statistics.median(x["seconds"] / x["rows"] for x in runs[y]) for y in runs)

@@ -22,7 +22,7 @@ from clwl_spark.lakehouse.restate.restate import (
     missing_hops,
     route_stale_puts,
 )
-from clwl_spark.lakehouse.route.hops.coverage import hop_limit, prepare_hops
+from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.route.outdated_plans import correct_plans
 from clwl_spark.lakehouse.route.run import ALWAYS_WRITTEN, resume_killed_run, route, sum_of_runs
 from clwl_spark.lakehouse.runs.journal import record_changed
@@ -32,6 +32,7 @@ from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.restoring import restore_displaced, restore_repeats
 from clwl_spark.logs import OnProgress, ignore_progress
+from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import RouteOptions
 from clwl_spark.snapshots.catalog import lake_semantics
 from clwl_spark.spark.embedded import queries_released
@@ -71,7 +72,8 @@ def route_with_hops(
     """Route the new messages for up to `hops` hops, and complete the paths of earlier ones."""
     # The embedded engine would otherwise keep each finished query in memory.
     with queries_released(lake.spark):
-        options = prepare_hops(lake, options, hops)
+        check_hops(hops)
+        options = replace(options, hops=hops)
         summary = route(lake, options, progress)
         complete_paths(lake, options, progress)
     return summary
@@ -124,7 +126,7 @@ def restate(
     # period, so the request keeps the options as the user gave them.
     last_run_options = with_last_run_settings(lake, options)
     if options.hops:
-        prepare_hops(lake, last_run_options, last_run_options.hops)
+        check_hops(last_run_options.hops)
     request = RestateRequest(options, since, clears)
     resumed = resume_killed_run(lake, last_run_options)
     if applies_events:

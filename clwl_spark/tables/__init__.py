@@ -270,14 +270,16 @@ INTERNAL: Final = frozenset(
     )
 )
 """The tables that users do not query. Their stored names start with `_clwl_`."""
-DELTA_TABLES: Final = tuple(table for table in TABLES.values() if table.name not in IN_LEDGER)
+DELTA_TABLES: Final = tuple(
+    table for table in TABLES.values() if table.name not in IN_LEDGER and table is not HOPS
+)
 MAIN_TABLES: Final = (
     SNAPSHOTS,
     *TOPOLOGY,
     MESSAGES,
     OUTCOMES,
     REJECTED_MESSAGES,
-    HOPS,
+    PATHS,
     HOP_ENDINGS,
     ROUTE_PLANS,
     ROUTE_CANDIDATES,

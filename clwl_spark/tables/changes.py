@@ -4,9 +4,9 @@ from typing import Final
 
 from clwl_spark.mq.text.lists import other_than
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import EVIDENCE, HELD_MESSAGES, OPTIONS, RECORDED_RESULTS
+from clwl_spark.tables.backlogs import EVIDENCE, HELD_MESSAGES, RECORDED_RESULTS
 from clwl_spark.tables.declare import Column, Table, text
-from clwl_spark.tables.routing import KEPT_VALUES, MESSAGES, OUTCOMES, REJECTED_MESSAGES
+from clwl_spark.tables.routing import KEPT_VALUES, MESSAGES, OPTIONS, OUTCOMES, REJECTED_MESSAGES
 
 COMMAND_ID: Final = "command_id"
 WRITER_ID: Final = "writer_id"

@@ -41,7 +41,7 @@ def hop_cells(element: str) -> list[str]:
     return [f"{cells.get(name, f'p.{name}')} AS {name}" for name in HOPS.names]
 
 
-def hops_sql(element: str) -> str:
-    """Return the query of the view `hops`, with an engine's `element` function."""
-    cells = ",\n  ".join(hop_cells(element))
+def hops_sql() -> str:
+    """Return the query of the view `hops`. Like the other views, it uses DuckDB's functions."""
+    cells = ",\n  ".join(hop_cells(DUCKDB_ELEMENT))
     return f"SELECT\n  {cells}\nFROM outcomes AS o\nJOIN paths AS p ON {IS_HOP_OF_PUT}"

@@ -132,6 +132,7 @@ HOP_RESULTS: Final = Table(
 
 HOPS: Final = replace(
     HOP_RESULTS,
+    comment=f"{HOP_RESULTS.comment}. It is a view of outcomes and paths",
     columns=(
         *HOP_RESULTS.columns,
         text(
@@ -158,9 +159,8 @@ HOPS: Final = replace(
         ROUTE_SOURCE,
         text(c.RUN_ID, "Run that wrote it (runs); null = unknown", optional=True),
     ),
-    # Every file has all hop numbers, channels and endings, so their bounds would skip none.
-    skipped_by=(c.QMGR, c.PUT_SEQ, c.PUT_TIME, c.SNAPSHOT_ID),
 )
+"""A stored lake has this as a view (`hop_view`). Tables in memory hold its rows."""
 
 XMITQ_LINKS: Final = Table(
     "xmitq_links",

@@ -6,7 +6,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from compat import release_hops, release_lake
+from compat import release_hops
 from compat.release_hops import clwl
 from deltalake import DeltaTable
 from support.kills.killed_lakes import environment
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.usefixtures("spark
 
 
 def paths(lake):
-    rows = release_lake.rows(lake / "hops").select(COLUMNS).to_pylist()
+    rows = stored_rows(lake, "hops").select(COLUMNS).to_pylist()
     return sorted(tuple(map(str, x.values())) for x in rows)
 
 
@@ -54,7 +54,7 @@ def test_gates_check_the_choices_that_a_release_stored(name, host, gate, spark, 
         healthy = lake.validate(outcomes=True)
         assert (healthy.failed, healthy.value.notes) == (False, ())
         route = {"dest_qmgr": host, "channel": f"ROAD.{host}"}
-        DeltaTable(folder / "hops").update(new_values=route, predicate="hop = 2 AND NOT is_local")
+        DeltaTable(folder / "paths").update(new_values=route, predicate="hop = 2 AND NOT is_local")
         assert f"outcomes.{gate}" in {*lake.validate(outcomes=True).findings["gate"]}
 
 

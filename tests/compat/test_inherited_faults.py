@@ -212,7 +212,7 @@ def test_misread_messages_are_stale_until_they_are_restated(spark, tmp_path, fau
     lake = routed_lake(spark, tmp_path)
     folder = tmp_path / "lake"
     if fault == "padded":
-        for table in ("messages", "outcomes", "hops"):
+        for table in ("messages", "outcomes"):
             DeltaTable(folder / table).update({"qmgr": "'WEB  '"})
     else:
         (put, *_) = lake.tables.in_memory("messages").to_pylist()

@@ -166,6 +166,7 @@ def test_a_lake_in_a_catalog_is_migrated(spark, tmp_path):
         assert left & {"hop_states", "hop_outcomes", "routed_messages"} == {"routed_messages"}
 
         # The old tables were external, so their files are still there. The ledger is managed.
+        assert spark.table(f"{schema}.hops").count() == len(before.pop("hops"))
         for name in before.keys() & IN_LEDGER:
             shutil.rmtree(folder / name)
             assert_same_everywhere(lake, name)
@@ -273,7 +274,7 @@ def assert_survives_kills(spark, original, writes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("table", ["saved_states", "hops"])
+@pytest.mark.parametrize("table", ["saved_states", "outcomes"])
 def test_a_killed_migration_is_completed_by_the_next(spark, tmp_path, table):
     writes = count(1)
 

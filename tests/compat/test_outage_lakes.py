@@ -6,6 +6,7 @@ from compat import release_hops, release_lake, release_outage
 from compat.test_releases import RELEASES, unpacked
 from deltalake import DeltaTable
 from support.lakes.counted_progress import progress_of, stored_progress
+from support.lakes.lake_rows import stored_rows
 from support.miscounts import miscounted_messages
 
 import clwl_spark as cw
@@ -25,7 +26,7 @@ def recorded_lakes():
 
 
 def choices(folder):
-    hops = release_lake.rows(folder / "hops").select(["qmgr", "put_seq", "hop", "channel"])
+    hops = stored_rows(folder, "hops").select(["qmgr", "put_seq", "hop", "channel"])
     return {tuple(hop.values()) for hop in hops.to_pylist()}
 
 

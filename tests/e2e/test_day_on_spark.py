@@ -3,8 +3,8 @@
 from collections import Counter
 
 import pytest
-from deltalake import DeltaTable
 from support.estates.week import Week, expected
+from support.lakes.lake_rows import stored_rows
 from support.lakes.templates import DAILY_HOPS
 from support.lakes.week_lakes import copy_week_lake
 
@@ -24,7 +24,7 @@ def paths(hops):
 @pytest.fixture
 def embedded_paths(tmp_path):
     folder = copy_week_lake(tmp_path / "embedded", (DAY,))
-    hops = DeltaTable(folder / "hops").to_pyarrow_dataset().to_table()
+    hops = stored_rows(folder, "hops")
     assert max(hops["hop"].to_pylist()) > 1
     return paths(hops)
 

@@ -111,16 +111,16 @@ def assert_nothing_twice(lake):
 
 
 def most_first_hops(path):
-    """Return the most rows that one message has at hop 1 in any version of `hops`."""
-    table = DeltaTable(path / "hops")
+    """Return the most rows that one message has in any version of `outcomes`."""
+    table = DeltaTable(path / "outcomes")
     most = 0
     for version in range(table.version() + 1):
         rows = (
-            DeltaTable(path / "hops", version=version)
+            DeltaTable(path / "outcomes", version=version)
             .to_pyarrow_table(engine="datafusion")
             .to_pylist()
         )
-        most = max([most, *Counter(x["message_id"] for x in rows if x["hop"] == 1).values()])
+        most = max([most, *Counter(x["message_id"] for x in rows).values()])
     return most
 
 
@@ -243,9 +243,7 @@ def after_first_commit_to(*tables):
 
 
 def test_a_rerun_that_is_killed_among_its_results_is_completed(spark, tmp_path, fresh):
-    check_kills(
-        spark, tmp_path, fresh, "rerun", after_first_commit_to("messages", "outcomes", "hops")
-    )
+    check_kills(spark, tmp_path, fresh, "rerun", after_first_commit_to("messages", "outcomes"))
 
 
 @pytest.mark.soak

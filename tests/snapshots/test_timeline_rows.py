@@ -123,8 +123,10 @@ def test_the_end_of_a_line_is_dropped_with_its_changes_and_others_stay(spark, tm
 
 def test_a_snapshot_that_a_later_hop_alone_has_used_counts_as_used(spark, tmp_path):
     lake = rooted(spark, tmp_path)
-    lake_with(spark, tmp_path, ["hops"])
-    put_rows(lake, "hops", [{"qmgr": "L", "put_seq": 1, "hop": 2, "snapshot_id": "S1"}])
+    lake_with(spark, tmp_path, ["outcomes", "paths"])
+    path = {"qmgr": "L", "path_id": 1, "snapshot_id": "S1"}
+    put_rows(lake, "paths", [path | {"hop": 2}])
+    put_rows(lake, "outcomes", [path | {"put_seq": 1, "copy_number": 0}])
     assert first_used(lake, frozenset({"S1"})) == "S1"
 
 

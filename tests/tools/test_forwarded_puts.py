@@ -97,7 +97,7 @@ def gates(lake):
     """Validate a copy, before and after another writer sends the invoices to an eliminated host."""
     root = shutil.copytree(lake.tables.root, f"{lake.tables.root}-altered")
     was_failed = cw.lake(root).validate(outcomes=True).failed
-    for table, qmgr in (("outcomes", "qmgr"), ("hops", "at_qmgr")):
+    for table, qmgr in (("outcomes", "qmgr"), ("paths", "at_qmgr")):
         DeltaTable(f"{root}/{table}").update(
             new_values={"dest_qmgr": "SMALL", "channel": "INNER.SMALL"},
             predicate=f"{qmgr} = 'GATE' AND object_name = 'TO.INVOICES'",

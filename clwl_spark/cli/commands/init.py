@@ -52,12 +52,14 @@ def run(context: Context, options: InitOptions) -> InitResult:
     """Create the lake's missing Delta tables. Existing tables keep their rows."""
     from clwl_spark.lakehouse.maintenance import creation
     from clwl_spark.lakehouse.time_zone import CallZones, set_zone
+    from clwl_spark.lakehouse.views.stored import create_hops_view
 
     tables = creation.create_tables(context.lake)
     if options.time_zone:
         set_zone(context.lake, options.time_zone)
     else:
         CallZones.of(context).remember(context.lake)
+    create_hops_view(context.lake)
     return InitResult(context.lake.root, tables, str(context.zone))
 
 

@@ -81,13 +81,13 @@ def run(context: Context, options: MaintainOptions) -> MaintainResult:
     from clwl_spark.lakehouse.migrations.replaced import remove_replaced
     from clwl_spark.lakehouse.store.ownership import require_own
     from clwl_spark.lakehouse.time_zone import CallZones
-    from clwl_spark.tables import TABLES
+    from clwl_spark.tables import DELTA_TABLES
 
     lake, keep, dry_run = context.lake, options.keep, options.dry_run
     zones = CallZones.of(context)
     zone = zones.of_dates
     before = None if options.expire_before is None else parse_expiry(options.expire_before, zone)
-    require_own(lake, TABLES.values())
+    require_own(lake, DELTA_TABLES)
     if not dry_run:
         zones.remember(lake)
     expired = {} if before is None else expire(lake, before, dry_run=dry_run)

@@ -222,17 +222,17 @@ class ValidateOptions(flags.PeriodOptions):
             GATE_FAILURES,
             GATE_MARKS,
             GATE_RESULTS,
-            HOPS,
             MESSAGES,
             OBSERVED_ROUTES,
             OUTCOMES,
+            PATHS,
             SNAPSHOTS,
         )
         from clwl_spark.tables.published import PUBLISHED_MARKS
 
         written = (GATE_RESULTS.name, GATE_FAILURES.name)
         if self.outcomes or self.observed:
-            read = [MESSAGES, OUTCOMES, HOPS, *([OBSERVED_ROUTES] if self.observed else [])]
+            read = [MESSAGES, OUTCOMES, PATHS, *([OBSERVED_ROUTES] if self.observed else [])]
             if self.outcomes and not self.span and not self._gates_need_detail():
                 read += [PUBLISHED_MARKS, GATE_MARKS]
             return TableAccess([x.name for x in read], written, needs=SNAPSHOTS.name)

@@ -38,7 +38,6 @@ from clwl_spark.lakehouse.route.hops.coverage import (
     count_hops,
     hop_limit,
     kept_hop_limit,
-    prepare_hops,
 )
 from clwl_spark.lakehouse.route.outdated_plans import apply_exit
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
@@ -57,6 +56,7 @@ from clwl_spark.lakehouse.summary.tolerance import store_options
 from clwl_spark.lakehouse.validate.gx_project import GxProject
 from clwl_spark.lakehouse.views.stored import update_stored_views
 from clwl_spark.mq.vocabulary import DAILY_HOPS
+from clwl_spark.routing.links.hops import check_hops
 from clwl_spark.routing.options import RouteOptions, route_options
 from clwl_spark.rows import json_list
 from clwl_spark.snapshots.catalog import snapshot_catalog
@@ -276,7 +276,8 @@ def follow_lake(
         options = prepare_routing(context)
         hops = kept_hop_limit(lake) if hops is None else hops
         if hops:
-            options = prepare_hops(lake, options, hops)
+            check_hops(hops)
+            options = replace(options, hops=hops)
             # If messages are waiting, the hops that earlier ones lack are added after their run.
             if count_backlog(lake) == 0:
                 complete_paths(lake, options, progress)

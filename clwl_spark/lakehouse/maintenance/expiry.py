@@ -45,7 +45,6 @@ _EXPIRED_BY: Final = {
     "outcomes": c.PUT_TIME,
     "rejected_messages": c.PUT_TIME,
     "load_rejects": "file_time",
-    "hops": c.PUT_TIME,
     "previous_rows": c.PUT_TIME,
     "saved_states": NEXT_PUT_TIME,
 }

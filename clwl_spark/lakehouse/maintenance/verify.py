@@ -25,6 +25,7 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
+from clwl_spark.lakehouse.counts.path_ids import with_path_ids
 from clwl_spark.lakehouse.maintenance.forwarded import RANK, ForwardedReplay, outcomes_with_runs
 from clwl_spark.lakehouse.maintenance.replay import (
     AnswerChoices,
@@ -35,6 +36,7 @@ from clwl_spark.lakehouse.maintenance.replay import (
     replay_outcomes,
     snapshots_only_grew,
 )
+from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.runs.horizon import first_put_time, horizon
 from clwl_spark.lakehouse.runs.intake.stream import MESSAGE_KEY
 from clwl_spark.lakehouse.runs.progress import BATCH, find_losses, surplus_rows
@@ -65,7 +67,7 @@ from clwl_spark.lakehouse.stored_snapshots.listing import known_snapshots
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.algorithm.replay import NONE_MADE
 from clwl_spark.mq.text.lists import among, other_than
-from clwl_spark.mq.vocabulary import Bind, End, ObjectType
+from clwl_spark.mq.vocabulary import Bind, ObjectType
 from clwl_spark.routing.arrow_rows import as_tuples
 from clwl_spark.routing.links.hops import empty_bytes
 from clwl_spark.routing.plans.bucket_plans import BY_GROUP, BY_OPEN
@@ -76,11 +78,12 @@ from clwl_spark.rows import only_keys, without_keys
 from clwl_spark.snapshots.catalog import lake_semantics, snapshot_catalog
 from clwl_spark.snapshots.history_resets import consecutive_pairs, read_resets
 from clwl_spark.spark.frames import distinct_rows
-from clwl_spark.tables import BALANCE_HISTORY, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import BALANCE_HISTORY, HOP_ENDINGS, HOPS, MESSAGES, OUTCOMES, PATHS, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
 from clwl_spark.tables.normalize.by_arrow import normalize_table
 from clwl_spark.tables.normalize.spellings import PADDING
+from clwl_spark.tables.routing import FIRST_HOPS
 from clwl_spark.tables.runs import HOP_LIMIT
 from clwl_spark.tables.timestamps import FIRST, to_epoch_micros
 
@@ -145,7 +148,7 @@ def verify(
         LakeStateError: a run is unfinished, or the tables are from different times.
     """
     verdict = _verify_states(lake, on_progress, at_once)
-    if lake.exists(HOPS.name):
+    if hop_limit(lake):
         for qmgr, problem, count in broken_paths(lake):
             verdict.differences.append(StateMismatch(qmgr, problem, "0", str(count)))
     return verdict
@@ -793,64 +796,33 @@ def _outcomes_sharing_a_put_seq(outcomes: Outcomes) -> pa.Table:
     return _with_comparable_ids(rows)
 
 
-_MESSAGE: Final = (c.QMGR, c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME)
-_COPIED: Final = other_than(among(HOPS.names, OUTCOMES.names), c.BOUND, c.RUN_ID)
+_COPIED: Final = other_than(among(HOPS.names, FIRST_HOPS.names), c.BOUND, c.RUN_ID)
+_STORED_ID: Final = "stored_id"
 
 
 def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
-    """Yield (queue manager, problem, row count) for inconsistent message paths in table `hops`."""
-    hops = lake.read(HOPS.name)
-    outcomes = lake.read_or_empty(OUTCOMES.name)
-    # Retention and users can delete the oldest rows of one table before those of the other.
-    kept_from = max(first_put_time(hops), first_put_time(outcomes), _current_rules_from(lake))
-    hops = hops.where(F.unix_micros(c.PUT_TIME) >= kept_from)
-
-    # A first hop must equal its outcome in the columns that the two tables share.
-    first_hops = hops.where(F.col(hop_columns.HOP) == 1).withColumn(
-        c.QMGR, F.col(hop_columns.AT_QMGR)
-    )
-    # An ending can have several rows. `hops` repeats the FINAL columns of the first, the worst.
+    """Yield (queue manager, problem, row count) for the outcomes and paths that do not match."""
+    outcomes = lake.read_or_empty(OUTCOMES.name).dropna(subset=[c.PATH_ID])
+    paths = lake.read_or_empty(PATHS.name)
+    # A path's ID is the hash of its rows, so a row that is changed, lost or repeated shows.
+    used = paths.join(outcomes.select(c.PATH_ID).distinct(), c.PATH_ID)
+    hashed = with_path_ids(used.withColumnRenamed(c.PATH_ID, _STORED_ID), _STORED_ID)
+    is_current = F.unix_micros(c.PUT_TIME) >= _current_rules_from(lake)
+    hops = lake.read_or_empty(HOPS.name).where(is_current)
+    first_hops = hops.where(F.col(hop_columns.HOP) == 1)
+    # An ending can have several rows. A path repeats the FINAL columns of the first, the worst.
     endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
     ending = [hop_columns.ENDING_ID, *hop_columns.FINAL]
-    has_ending = F.col(hop_columns.DISPOSITION).isNotNull()
-    ended = hops.where(has_ending).select(c.QMGR, *ending).distinct()
-    leaves_its_qmgr = F.col(c.DEST_QMGR) != F.col(hop_columns.AT_QMGR)
+    ended = hops.dropna(subset=[hop_columns.DISPOSITION]).select(c.QMGR, *ending).distinct()
     problems = {
+        "outcomes whose path is missing": outcomes.join(paths, c.PATH_ID, "left_anti"),
+        "rows of paths that were changed": hashed.where(F.col(c.PATH_ID) != F.col(_STORED_ID)),
         "first hops that differ from their outcomes": _surplus(first_hops, outcomes, _COPIED),
-        **_broken_links(hops),
-        "local hops to another queue manager": hops.where(F.col(c.IS_LOCAL) & leaves_its_qmgr),
         "hops that differ from their endings": _surplus(ended, endings, ending, once=False),
     }
     for problem, rows in problems.items():
         for qmgr, count in sorted(rows.groupBy(c.QMGR).count().collect(), key=str):
             yield qmgr, problem, count
-
-
-def _broken_links(hops: DataFrame) -> dict[str, DataFrame]:
-    """Return, by problem, the hops that do not continue or are not continued by another."""
-    hop = F.col(hop_columns.HOP)
-    later_hops = hops.where(hop > 1)
-    # A put to a topic has a row for each copy. They share AT_SEQ, the number of the arrival.
-    is_copy = F.col(hop_columns.ENDS).eqNullSafe(End.TOPIC.value)
-    is_copy |= F.col(c.OBJECT_TYPE).eqNullSafe(ObjectType.TOPIC.value)
-    arrival = [*_MESSAGE, hop_columns.HOP, hop_columns.AT_QMGR, hop_columns.AT_SEQ]
-    publications = later_hops.where(is_copy).select(*arrival).distinct()
-    arrivals = later_hops.where(~is_copy).select(*arrival).union(publications)
-
-    # Each hop that does not end its path, and so has a null ENDS, announces the next one.
-    announced = hops.where(F.col(hop_columns.ENDS).isNull()).withColumn(hop_columns.HOP, hop + 1)
-    # The destination of a channel that is not in a cluster can be any queue manager.
-    over_cluster_channel = announced.where(F.col(c.CHANNEL).isNotNull())
-    announced_at = over_cluster_channel.withColumn(hop_columns.AT_QMGR, F.col(c.DEST_QMGR))
-
-    key = [*_MESSAGE, hop_columns.HOP]
-    return {
-        "hops without a previous hop": _surplus(arrivals, announced, key),
-        "hops whose next hop is missing": _surplus(announced, arrivals, key),
-        "hops whose next hop is elsewhere": _surplus(
-            announced_at, arrivals, [*key, hop_columns.AT_QMGR]
-        ),
-    }
 
 
 def _surplus(

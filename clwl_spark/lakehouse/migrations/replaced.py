@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.tables import LAKE_PROPERTIES, TABLES
+from clwl_spark.tables import HOPS, LAKE_PROPERTIES, TABLES
 
 _TABLES: Final = "replaced_tables"
 _CHECKPOINTS: Final = "replaced_checkpoints"
@@ -22,7 +22,8 @@ def record_replaced(lake: Lake, tables: Iterable[str], checkpoints: Iterable[str
 
 def remove_replaced(lake: Lake, *, dry_run: bool) -> list[str]:
     """Delete the replaced tables and checkpoints, and return the names of the tables."""
-    tables = [name for name in _read_names(lake, _TABLES) if name not in TABLES]
+    in_use = TABLES.keys() - {HOPS.name}  # That view has no files of its own.
+    tables = [name for name in _read_names(lake, _TABLES) if name not in in_use]
     checkpoints = _read_names(lake, _CHECKPOINTS)
     if dry_run:
         return tables

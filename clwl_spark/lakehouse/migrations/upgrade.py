@@ -8,7 +8,7 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.store.delta_tables import SchemaGap
+from clwl_spark.lakehouse.store.delta_tables import DeltaTables, SchemaGap
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.spark.frames import frame_from_rows
@@ -50,7 +50,7 @@ def read_undeclared(lake: Lake, table: Table) -> DataFrame:
     return lake.read(table.name, like=table).select(*table.names)
 
 
-def rewrite(lake: Lake, table: Table, rows: DataFrame, times: TimeRanges = ALWAYS) -> None:
+def rewrite(lake: DeltaTables, table: Table, rows: DataFrame, times: TimeRanges = ALWAYS) -> None:
     """Replace a table's rows, or those of some put times, with completed ones, in one commit.
 
     Raises:
@@ -68,7 +68,7 @@ def rewrite(lake: Lake, table: Table, rows: DataFrame, times: TimeRanges = ALWAY
     require_row_count(lake, table, lake.read_times(table.name, times).count(), expected)
 
 
-def require_row_count(lake: Lake, table: Table, found: int, expected: int) -> None:
+def require_row_count(lake: DeltaTables, table: Table, found: int, expected: int) -> None:
     """Raise `LakeStateError` unless a step has kept the number of a table's rows."""
     if found != expected:
         raise LakeStateError(

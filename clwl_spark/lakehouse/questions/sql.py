@@ -28,6 +28,7 @@ from clwl_spark.lakehouse.views.definitions import (
     View,
     duckdb_sql,
     header_values,
+    hops_view,
     parse_sql_file,
     read_sql_files,
     reads_single_messages,
@@ -37,6 +38,7 @@ from clwl_spark.lakehouse.views.definitions import (
     with_sources,
 )
 from clwl_spark.lakehouse.views.kept_columns import DUCKDB, KeptTypes, views_with
+from clwl_spark.mq.text.lists import other_than
 from clwl_spark.rows import only_keys
 from clwl_spark.spark.filesystem.locations import is_store, is_uri
 from clwl_spark.tables import (
@@ -307,15 +309,20 @@ def _table_statements(
     `conditions` select the rows of some of them.
     """
     zone = "SET TimeZone = 'UTC'; -- for the timestamps in this script"
+    joined = []
+    if HOPS.name in tables:
+        joined = [_create_view_sql(hops_view())]
+        tables = other_than(tables, HOPS.name)
     if not lake:
-        return [f"-- It reads the tables {', '.join(tables)}.", zone, ""]
+        return [f"-- It reads the tables {', '.join(tables)}.", zone, *joined, ""]
     views = []
     for name in tables:
         scan = _table_scan_sql(lake, ledger, name)
         if name in conditions:
             scan = f"FROM ({scan}) WHERE {conditions[name]}"
         views.append(f"CREATE OR REPLACE TEMP VIEW {name} AS {scan};")
-    return [*_timeline_warning(tables, lake), "INSTALL delta;", "LOAD delta;", zone, *views, ""]
+    warning = _timeline_warning(tables, lake)
+    return [*warning, "INSTALL delta;", "LOAD delta;", zone, *views, *joined, ""]
 
 
 def _timeline_warning(tables: Iterable[str], lake: str) -> list[str]:

@@ -69,7 +69,7 @@ from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges, micros_or
 from clwl_spark.lakehouse.store.unpublished import keep_previous_rows
 from clwl_spark.logs import OnProgress
 from clwl_spark.routing.options import RouteOptions
-from clwl_spark.tables import DATA_CHANGES, HOPS, LOADS, MESSAGES, OUTCOMES, RUNS, loading
+from clwl_spark.tables import DATA_CHANGES, LOADS, MESSAGES, OUTCOMES, RUNS, loading
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.changes import RESULT_TABLES
 from clwl_spark.tables.counts import BUCKET
@@ -258,9 +258,7 @@ def check_restatement(lake: Lake) -> None:
     """Raise unless every table that `clwl restate` replaces rows in can be written."""
     check_restatable(lake)
     lake.check_deletable([DATA_CHANGES.name])
-    if lake.exists(HOPS.name):
-        lake.check_writable([table.name for table in HOP_TABLES])
-        lake.check_deletable([HOPS.name])
+    lake.check_writable([table.name for table in HOP_TABLES])
 
 
 def _what_to_restate(

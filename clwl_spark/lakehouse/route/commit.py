@@ -1,6 +1,6 @@
 """The commit sequence of every batch: routed, resumed, restated or repaired, on any engine.
 
-The order is plans, endings, paths, outcomes, rejected messages, hops, saved states,
+The order is plans, endings, paths, outcomes, rejected messages, saved states,
 balancing history, routing state, and last the run's row. Every write is idempotent, so a batch that
 is killed anywhere is routed and committed again.
 
@@ -47,7 +47,6 @@ from clwl_spark.spark.conf import tuned_for, with_settings
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     HOP_ENDINGS,
-    HOPS,
     OUTCOMES,
     PATHS,
     REJECTED_MESSAGES,
@@ -83,8 +82,8 @@ class RoutedBatch(Protocol):
     def walk(self) -> WalkPlan | None:
         """The plan of the batch's later hops; None if only first hops were routed."""
 
-    def results(self, table: str, *, missing_only: bool) -> Results:
-        """Return the rows for `outcomes` or `hops`; with `missing_only`, those not yet stored."""
+    def outcomes(self, *, missing_only: bool) -> Results:
+        """Return the rows for `outcomes`; with `missing_only`, those not yet stored."""
 
     def rejected(self, *, missing_only: bool) -> Results:
         """Return a row per rejected message; with `missing_only`, those not yet stored."""
@@ -130,7 +129,7 @@ def write_batch(
     # Fail before the first write if any of the batch's tables cannot be written.
     rejected_tables = [REJECTED_MESSAGES.name] if batch.summary.rejected else []
     lake.check_writable([*_STATE, *rejected_tables])
-    walk_tables = (HOPS, HOP_ENDINGS, PATHS) if run.hop_limit else ()
+    walk_tables = (HOP_ENDINGS, PATHS) if run.hop_limit else ()
     lake.check_writable([table.name for table in walk_tables])
 
     if batch.summary.rejected:  # These rows do not name their run, so they are hidden by time.
@@ -139,8 +138,7 @@ def write_batch(
     _write_references(lake, batch)
     before = current_versions(lake, [OUTCOMES])[OUTCOMES.name]
 
-    tables = (*_RESULTS, HOPS.name) if run.hop_limit else _RESULTS
-    for table in tables:
+    for table in _RESULTS:
         transaction = _unused_transaction(lake, run, table) if may_grow else run.once(table)
         # An expired transaction no longer stops a repeated write, so the keys are compared then.
         missing_only = may_grow or may_have_expired(lake, run, table)
@@ -264,7 +262,7 @@ def _write_results(
     if is_rejected:
         rows = batch.rejected(missing_only=missing_only)
     else:
-        rows = batch.results(table, missing_only=missing_only)
+        rows = batch.outcomes(missing_only=missing_only)
     if isinstance(rows, list):  # The engine has written files, which only need committing.
         lake.add_files(table, rows, once, run.restates)
         return

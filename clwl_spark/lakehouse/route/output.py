@@ -1,4 +1,4 @@
-"""Write outcomes and hops to Parquet files with Arrow, in the order of their messages' splits.
+"""Write outcomes to Parquet files with Arrow, in the order of their messages' splits.
 
 Most columns of an outcome repeat a lot, so they are written as dictionaries. Only a put's
 key, time and options are read again from the messages.
@@ -24,7 +24,6 @@ from clwl_spark.lakehouse.runs.intake.by_arrow import Split, read_split
 from clwl_spark.lakehouse.store.commits import DataFile
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA
-from clwl_spark.routing.results.hop_rows import PER_HOP
 from clwl_spark.routing.results.output import (
     ANSWER,
     ANSWERS,
@@ -44,22 +43,23 @@ from clwl_spark.routing.transport.blocks import (
 from clwl_spark.rows import pick
 from clwl_spark.spark.filesystem.files import file_size, parquet_sink
 from clwl_spark.spark.filesystem.locations import join_path
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES
+from clwl_spark.tables import MESSAGES, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.hops import HOP
 from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import format_timestamp
 
 NAME: Final = "name"
 ROW_GROUP: Final = 1_000_000
 _OF_MESSAGES: Final = MESSAGES.arrow((c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, *OPTIONS))
+_UNIQUE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, f"{c.AT_SEQS}.list.element")
+"""These differ for each message, so a dictionary would not help."""
 PARQUET_SETTINGS: Final = {
     "parquet.size.statistics.enabled": "false",
-    **{f"parquet.enable.dictionary#{name}": "false" for name in PER_HOP},
+    **{f"parquet.enable.dictionary#{name}": "false" for name in _UNIQUE},
     **{
         f"parquet.column.statistics.enabled#{name}": "false"
-        for name in (*OUTCOMES.names, *HOPS.names)
-        if name not in (*OUTCOMES.skipped_by, *HOPS.skipped_by)
+        for name in OUTCOMES.names
+        if name not in OUTCOMES.skipped_by
     },
 }
 """Session settings that make Spark's Parquet writer skip the same work as `_parquet_writer`."""
@@ -116,10 +116,9 @@ def write_blocks(
 
 
 def _with_run_id(rows: pa.Table, run_id: str) -> pa.Table:
-    """Insert the column `run_id` into outcomes or hops, as a dictionary with one value."""
+    """Insert the column `run_id` into outcomes, as a dictionary with one value."""
     run_ids = pa.DictionaryArray.from_arrays(np.zeros(rows.num_rows, np.int8), [run_id])
-    table = HOPS if HOP in rows.column_names else OUTCOMES
-    return rows.add_column(table.names.index(c.RUN_ID), c.RUN_ID, run_ids)
+    return rows.add_column(OUTCOMES.names.index(c.RUN_ID), c.RUN_ID, run_ids)
 
 
 def _row_groups(tables: Iterable[pa.Table], min_rows: int) -> Iterator[pa.Table]:
@@ -204,7 +203,7 @@ def write_file(
 def write_walked(
     reader: ResultReader, blocks: Iterable[pa.RecordBatch], destination: Destination, name: str
 ) -> DataFile:
-    """Write the outcomes or hops of a walk's blocks to one Parquet file."""
+    """Write the outcomes of a walk's blocks to one Parquet file."""
     return _write_tables(_row_groups(reader.rows(blocks), BLOCK_ROWS), destination, name)
 
 
@@ -277,8 +276,7 @@ def _parquet_writer(
         compression="snappy",
         store_schema=False,
         write_batch_size=2**16,  # The statistics of a dictionary column cost time for each batch.
-        # The PER_HOP columns differ for each message, so a dictionary would not help.
-        use_dictionary=[name for name in schema.names if name not in PER_HOP],
+        use_dictionary=[name for name in schema.names if name not in _UNIQUE],
         write_statistics=list(indexed),
         metadata_collector=footers,
     )

@@ -110,7 +110,6 @@ from clwl_spark.spark.streams import batches_run_in_process
 from clwl_spark.tables import (
     BALANCE_HISTORY,
     HOP_ENDINGS,
-    HOPS,
     MESSAGES,
     OUTCOMES,
     PATHS,
@@ -239,7 +238,7 @@ def _prepare_and_run(
     with queries_released(lake.spark), releasing(), explaining_failures(lake):
         lake.expect("messages")
         lake.expect("snapshots")
-        walk_tables = (HOPS, HOP_ENDINGS, PATHS) if options.hops else ()
+        walk_tables = (HOP_ENDINGS, PATHS) if options.hops else ()
         lake.create([*ALWAYS_WRITTEN, *walk_tables])
         # The workers load the exit again. This reports a wrong name even without messages.
         load_message_exit(options.message_exit)

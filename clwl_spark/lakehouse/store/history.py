@@ -165,4 +165,4 @@ def _table_state(
     if lake.is_in_ledger(table):
         return lake.ledger_state(table)
     table_id, version = identity
-    return (table_id, version, *log_state(lake.path(table), version))
+    return (table_id, version, *log_state(lake.path(lake.holder_of(table)), version))

@@ -1,5 +1,7 @@
 """The lake: its Delta tables, and the bookkeeping tables whose rows are in its ledger.
 
+The view `hops` is read like a table too.
+
 Callers read and write both kinds by the same methods. A job defers the ledger's commits, and the
 lake makes one before the next write to a Delta table. So a killed job leaves its writes up to some
 point, in their order, just as if each had been a commit of its own. A write that leaves a
@@ -20,20 +22,25 @@ from pyspark.sql import DataFrame
 
 from clwl_spark.lakehouse.store.delta_tables import Creation, DeltaTables
 from clwl_spark.lakehouse.store.format import FORMAT, FORMAT_PROPERTY, HISTORY
+from clwl_spark.lakehouse.store.hop_join import hops_of
 from clwl_spark.lakehouse.store.ledger import Change, Ledger
 from clwl_spark.lakehouse.store.ledger_rows import decode, encode
 from clwl_spark.lakehouse.store.local_reads import AtLeast
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.lakehouse.store.table_copies import if_few, unmatched
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
-from clwl_spark.spark.frames import frame_from_arrow
+from clwl_spark.spark.frames import count_rows, frame_from_arrow
 from clwl_spark.tables import (
     GATE_FAILURES,
     GATE_RESULTS,
+    HOPS,
     IN_LEDGER,
     INTERNAL,
     LAKE_PROPERTIES,
     LEDGER,
+    OUTCOMES,
+    PATHS,
     ROUTER_MEMORY,
     SAVED_STATES,
     TABLES,
@@ -78,8 +85,14 @@ class Lake(DeltaTables):
     def is_in_ledger(self, table: str) -> bool:
         return table in IN_LEDGER and self.memory is None
 
+    def _is_joined(self, table: str) -> bool:
+        """Return whether a table is the view `hops`. Tables in memory have their own hops."""
+        return table == HOPS.name and self.memory is None
+
     def holder_of(self, table: str) -> str:
-        """Return the Delta table that has a table's rows: the ledger, or the table itself."""
+        """Return the Delta table whose commits change a table's rows, which may be itself."""
+        if self._is_joined(table):
+            return OUTCOMES.name
         return LEDGER.name if self.is_in_ledger(table) else table
 
     def name_of(self, table: str) -> str:
@@ -146,10 +159,22 @@ class Lake(DeltaTables):
 
     def exists(self, table: str) -> bool:
         """Return whether the lake has this table. With the ledger, it has all of those in it."""
+        if self._is_joined(table) and not super().exists(PATHS.name):
+            return False
         return super().exists(self.holder_of(table))
 
     def _is_absent(self, table: str) -> bool:
+        if self._is_joined(table):
+            return not self.exists(table)
         return not self.is_in_ledger(table) and super()._is_absent(table)
+
+    def read_times(self, table: str, times: TimeRanges) -> DataFrame:
+        if self._is_joined(table):
+            return hops_of(self, super().read_times(OUTCOMES.name, times))
+        return super().read_times(table, times)
+
+    def expect(self, table: str) -> None:
+        super().expect(OUTCOMES.name if self._is_joined(table) else table)
 
     def few_in_memory(
         self,
@@ -160,6 +185,8 @@ class Lake(DeltaTables):
         *,
         names: Sequence[str] = (),
     ) -> pa.Table | None:
+        if self._is_joined(table):
+            return None
         if not self.is_in_ledger(table):
             return super().few_in_memory(table, column, values, most, names=names)
         rows = select_rows(self._ledger_rows(table), column, values)
@@ -190,11 +217,13 @@ class Lake(DeltaTables):
         version: int | None = None,
         without: Transaction | None = None,
     ) -> Dataset | None:
-        if self.is_in_ledger(table):  # It has no folder, and so would seem to be empty.
+        if self.holder_of(table) != table:  # It has no folder, and so would seem to be empty.
             return None
         return super().dataset(table, column, values, version=version, without=without)
 
     def _load_cached(self, table: str, column: str = "", values: Values = ()) -> DataFrame | None:
+        if self._is_joined(table):
+            return self._load_in_span(table, at_least={})
         if not self.is_in_ledger(table):
             return super()._load_cached(table, column, values)
         return frame_from_arrow(self.spark, select_rows(self._ledger_rows(table), column, values))
@@ -202,9 +231,15 @@ class Lake(DeltaTables):
     def _load_in_span(self, table: str, at_least: AtLeast) -> DataFrame | None:
         if self.is_in_ledger(table):
             return self._load_cached(table)
+        if self._is_joined(table):
+            if not self.exists(table):
+                return None
+            return hops_of(self, self.read_from(OUTCOMES.name, at_least))
         return super()._load_in_span(table, at_least)
 
     def count(self, table: str) -> int:
+        if self._is_joined(table):
+            return count_rows(self.read_or_empty(table))
         return len(self._ledger_rows(table)) if self.is_in_ledger(table) else super().count(table)
 
     # Writing.

@@ -4,7 +4,7 @@ from typing import Final
 
 from pyspark.sql import DataFrame
 
-from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.local_reads import active_files, files_with_hashes
 from clwl_spark.lakehouse.store.protocol import SMALL_ROWS
 from clwl_spark.spark.filesystem.locations import join_path
@@ -14,7 +14,9 @@ from clwl_spark.tables import Table
 _MAX_IDS: Final = 200_000
 
 
-def read_referenced(lake: Lake, table: Table, referring: DataFrame, *columns: str) -> DataFrame:
+def read_referenced(
+    lake: DeltaTables, table: Table, referring: DataFrame, *columns: str
+) -> DataFrame:
     """Return at least the rows that have one of some IDs in any of `columns`.
 
     The IDs are those that `referring` has in the first of these columns. A small table is read

@@ -27,7 +27,7 @@ from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import distinct_rows, frame_from_rows, is_known_empty
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables import GATE_MARKS, HOPS, MESSAGES, OUTCOMES, REJECTED_MESSAGES, ROUTE_PLANS
+from clwl_spark.tables import GATE_MARKS, MESSAGES, OUTCOMES, PATHS, REJECTED_MESSAGES, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.timestamps import DAY, FIRST
 
@@ -63,7 +63,7 @@ class NewRows:
 def match_new_rows(lake: Lake) -> NewRows:
     """Do what `reconcile_lake` does, without reading the days that are known to be in order."""
     lake.expect(MESSAGES.name)
-    watched = (*_MATCHED, HOPS) if lake.exists(HOPS.name) else _MATCHED
+    watched = (*_MATCHED, PATHS) if lake.exists(PATHS.name) else _MATCHED
     versions = current_versions(lake, watched)
     last = read_mark(lake, GATE_MARKS)
     times = _times_to_match(lake, last) if versions.keys() == last.versions.keys() else ALWAYS

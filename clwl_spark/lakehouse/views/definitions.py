@@ -17,14 +17,15 @@ from typing import Final
 
 from clwl_spark.errors import InputError
 from clwl_spark.lakehouse.answers.standings import CHANNEL_RULES, obstacle_sql
-from clwl_spark.lakehouse.views.shown import SHOWN_TABLES, shown_sql
+from clwl_spark.lakehouse.views.shown import SHOWN_HOPS, SHOWN_TABLES, shown_sql
 from clwl_spark.mq.algorithm.rules import rules_as_sql_values
 from clwl_spark.mq.vocabulary import Disposition
 from clwl_spark.routing.paths.model import ARRIVED, HARMFUL, UNREADABLE_CAUSES
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, TABLES
+from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES, PATHS, TABLES
 from clwl_spark.tables.changes import SHOWN_COLUMNS
 from clwl_spark.tables.days import date_sql, round_down_sql
 from clwl_spark.tables.declare import FOR_ANALYSTS
+from clwl_spark.tables.hop_view import DUCKDB_ELEMENT, SPARK_ELEMENT, hops_sql
 from clwl_spark.tables.published import ANSWERS
 from clwl_spark.tables.timestamps import DAY, HOUR
 
@@ -131,6 +132,18 @@ def shown_view(name: str, columns: Sequence[str]) -> View:
     return View(name, title, f"one of {table.name}", meanings, shown_sql(table, columns))
 
 
+def hops_view() -> View:
+    """Return the view `hops`, for a catalog or DuckDB. A `Lake` reads it like a table."""
+    meanings = {column.name: column.comment for column in HOPS.columns}
+    return View(HOPS.name, HOP_RESULTS.comment, "one hop of a put", meanings, hops_sql())
+
+
+def _shown_hops_view() -> View:
+    title = "Internal: hops, without the changes that a command has not published yet"
+    sql = with_sources(hops_sql(), {OUTCOMES.name: "shown_outcomes"})
+    return View(SHOWN_HOPS, title, "one of hops", dict.fromkeys(HOPS.names, "As in hops"), sql)
+
+
 @cache
 def all_views() -> Mapping[str, View]:
     """Return the built-in views by name, each after the views that it uses."""
@@ -139,6 +152,7 @@ def all_views() -> Mapping[str, View]:
         for name, content in read_sql_files(Path(__file__).parent / "sql")
     }
     views |= {name: shown_view(name, SHOWN_COLUMNS[table]) for name, table in SHOWN_TABLES.items()}
+    views[SHOWN_HOPS] = _shown_hops_view()
     uses = {
         name: sorted(_referenced_names(view.sql, views)) for name, view in sorted(views.items())
     }
@@ -178,6 +192,9 @@ def required_tables(*queries: str) -> list[str]:
     tables: set[str] = set()
     for sql in (*queries, *definitions):
         tables |= _referenced_names(sql, TABLES)
+    # A stored lake joins `hops` from two tables, and tables in memory have its rows.
+    if HOPS.name in tables or all_views()[SHOWN_HOPS].sql in definitions:
+        tables |= {HOPS.name, OUTCOMES.name, PATHS.name}
     return sorted(tables)
 
 
@@ -213,6 +230,8 @@ def portable_spark_sql(sql: str, zone: tzinfo) -> str:
     for call, width in _TRUNCATIONS.items():
         rounded = round_down_sql(r"\1", width, zone)
         sql = re.sub(rf"{re.escape(call)}, ([\w.]+)\)", f"timestamp_micros({rounded})", sql)
+
+    sql = sql.replace(f"{DUCKDB_ELEMENT}(", f"{SPARK_ELEMENT}(")
 
     seconds_between = re.escape(_SECONDS).replace("SPAN", r"([\w.]+) - ([\w.]+)")
     in_spark = r"(floor((unix_micros(\1) - unix_micros(\2)) / 1e6) * 1e0)"

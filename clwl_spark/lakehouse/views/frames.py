@@ -25,10 +25,17 @@ from clwl_spark.lakehouse.views.definitions import (
     with_sources,
 )
 from clwl_spark.lakehouse.views.kept_columns import PUTS, KeptTypes, read_kept_types, views_with
-from clwl_spark.lakehouse.views.shown import SHOWN_TABLES
+from clwl_spark.lakehouse.views.shown import SHOWN_HOPS, SHOWN_TABLES
 from clwl_spark.spark.frames import NamedFrames, named_frames
 from clwl_spark.spark.parallel import run_parallel
-from clwl_spark.tables import PATHS, REPEATED_PUTS, ROUTE_CANDIDATES, ROUTE_PLANS, STORED_DOUBTS
+from clwl_spark.tables import (
+    HOPS,
+    PATHS,
+    REPEATED_PUTS,
+    ROUTE_CANDIDATES,
+    ROUTE_PLANS,
+    STORED_DOUBTS,
+)
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_PATHS
 from clwl_spark.tables.published import ANSWERS, FINAL_COUNTS
@@ -108,10 +115,11 @@ def _register_views(
 
 def _plain_tables(lake: Lake, names: Iterable[str]) -> dict[str, str]:
     """Return simpler SQL for the `SHOWN_TABLES` among some views, if no rows are hidden."""
-    shown = SHOWN_TABLES.keys() & names
+    tables = {**SHOWN_TABLES, SHOWN_HOPS: HOPS}
+    shown = tables.keys() & names
     if not shown or unpublished_entries(lake):
         return {}
-    return {name: f"SELECT * FROM {SHOWN_TABLES[name].name}" for name in shown}  # noqa: S608  (our tables)
+    return {name: f"SELECT * FROM {tables[name].name}" for name in shown}  # noqa: S608  (our tables)
 
 
 def _read_tables(lake: Lake, names: set[str], *, is_current: bool) -> dict[str, DataFrame]:

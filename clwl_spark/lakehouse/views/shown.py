@@ -11,6 +11,8 @@ from clwl_spark.tables.changes import WRITER_COLUMNS
 
 SHOWN_TABLES: Final = {f"shown_{table.name}": table for table in WRITER_COLUMNS}
 """Each of those views, with its table."""
+SHOWN_HOPS: Final = "shown_hops"
+"""The view `hops`, joined from the shown outcomes."""
 
 _QUERY: Final = """\
 SELECT {own} FROM {table} AS t

@@ -17,13 +17,21 @@ from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.views.definitions import (
     View,
     all_views,
+    hops_view,
     portable_spark_sql,
     required_tables,
     with_sources,
 )
 from clwl_spark.lakehouse.views.kept_columns import PUTS, read_kept_types, views_with
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES, Table
+from clwl_spark.tables import (
+    HOPS,
+    IN_LEDGER,
+    INTERNAL,
+    LEDGER,
+    TABLES,
+    Table,
+)
 from clwl_spark.tables.ledger import CELLS, KIND, PLAIN_NAMES
 from clwl_spark.tables.published import ANSWERS
 
@@ -55,7 +63,11 @@ def create_views(lake: Lake) -> list[str]:
     if not lake.in_catalog:
         raise FolderLakeError(lake.root)
     _require_own_views(lake)
-    views = [*_ledger_views(lake.name_of), *views_with(read_kept_types(lake)).values()]
+    views = [
+        hops_view(),
+        *_ledger_views(lake.name_of),
+        *views_with(read_kept_types(lake)).values(),
+    ]
     _create_tables_of_views(lake)
     for view in views:
         _replace_view(lake, view)
@@ -70,6 +82,20 @@ def create_ledger_views(lake: Lake) -> None:
     try:
         for view in _ledger_views(lake.name_of) if lake.in_catalog else ():
             _replace_view(lake, view)
+    except (PySparkException, Py4JJavaError) as error:
+        _warn_not_updated(lake, error)
+
+
+def create_hops_view(lake: Lake) -> None:
+    """Give a catalog the view `hops`, unless it has it, or lacks the tables that the view reads.
+
+    A failure is only a warning, because a job that writes the tables need not own the schema.
+    """
+    if not lake.in_catalog:
+        return
+    try:
+        if not lake.spark.catalog.tableExists(lake.sql_name(HOPS.name)) and lake.exists(HOPS.name):
+            _replace_view(lake, hops_view())
     except (PySparkException, Py4JJavaError) as error:
         _warn_not_updated(lake, error)
 
@@ -99,13 +125,15 @@ def update_stored_views(lake: Lake) -> None:
     """
     if not lake.in_catalog:
         return
+    create_hops_view(lake)
     try:
         # Two main views stand for all, so that a job usually needs only a few requests.
         if not any(_is_stored_and_outdated(lake, name) for name in _MAIN_VIEWS):
             return
         _require_own_views(lake)
         _create_tables_of_views(lake)
-        for view in (*_ledger_views(lake.name_of), *views_with(read_kept_types(lake)).values()):
+        views = views_with(read_kept_types(lake)).values()
+        for view in (hops_view(), *_ledger_views(lake.name_of), *views):
             lake.spark.sql(_create_view_statement(view, lake.root, lake_zone(lake), lake.name_of))
     except (PySparkException, ClwlError) as error:
         _warn_not_updated(lake, error)
@@ -165,7 +193,7 @@ def _is_stored_and_outdated(lake: Lake, name: str) -> bool:
 
 def _require_own_views(lake: Lake) -> None:
     """Raise if the catalog has a table or view of the user's under the name of one of our views."""
-    for name in (*all_views(), *(view.name for view in _ledger_views(lake.name_of))):
+    for name in (HOPS.name, *all_views(), *(view.name for view in _ledger_views(lake.name_of))):
         comment = _comment(lake, name)
         if comment is not None and _COMMENT_JOINT not in comment:
             raise ForeignTableError(lake, name, "it is not one of clwl's views")
@@ -174,7 +202,7 @@ def _require_own_views(lake: Lake) -> None:
 def _create_tables_of_views(lake: Lake) -> None:
     views = views_with(read_kept_types(lake)).values()
     read = [TABLES[name] for name in required_tables(*(view.sql for view in views))]
-    lake.create(dict.fromkeys([*read, *ANSWERS]))
+    lake.create(table for table in dict.fromkeys([*read, *ANSWERS]) if table is not HOPS)
 
 
 def _replace_view(lake: Lake, view: View) -> None:
@@ -193,7 +221,7 @@ def _replace_view(lake: Lake, view: View) -> None:
 def view_statements(schema: str, zone: tzinfo = UTC) -> dict[str, str]:
     """Return each view's CREATE VIEW statement for Spark, in the given `catalog.schema`."""
     name_of = Ledger().stored_name
-    views = (*_ledger_views(name_of), *all_views().values())
+    views = (hops_view(), *_ledger_views(name_of), *all_views().values())
     return {view.name: _create_view_statement(view, schema, zone, name_of) for view in views}
 
 

@@ -205,7 +205,6 @@ ANSWERS: Final = "answers"
 _TIMESTAMP: Final = pa.timestamp("us", tz="UTC")
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, c.OUT_OF_ORDER)
 ROUTED_COLUMNS: Final = [name for name in OUTCOMES.names if name != c.RUN_ID]
-_HOP_COLUMNS: Final = [name for name in HOPS.names if name != c.RUN_ID]
 _ERROR_FIELD: Final = StructField(c.ERROR, StringType())
 _OF_WALK: Final = (c.PATH_ID, c.AT_SEQS, c.PLAN_IDS)
 GROUP: Final = "grouped"
@@ -251,10 +250,9 @@ class ResultReader:
                 yield WalkedBlock(self.legs, *streams).stored_outcomes(paths.traits)
 
     def rows(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.Table]:
-        """Yield each block as a table with a row per outcome or hop, but without run_id."""
-        names = _HOP_COLUMNS if self.has_hops else ROUTED_COLUMNS
+        """Yield each block as a table with a row per outcome, but without run_id."""
         for coded in self.coded(batches):
-            yield coded.expanded(names)
+            yield coded.expanded(ROUTED_COLUMNS)
 
     def grouped(self, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield a row of `grouped_schema` per put and destination, with a list of its messages.

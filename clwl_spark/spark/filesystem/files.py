@@ -215,6 +215,15 @@ def _put_new(file: str, data: bytes, retries: int) -> bool:
     return True
 
 
+def move_files(folder: str, target: str) -> None:
+    """Move the files of a folder in an object store to another folder there, one by one."""
+    store, source_path = _store_and_path(folder)
+    _, target_path = _store_and_path(target)
+    for file in list_files(folder):
+        with explaining_store_errors(folder):
+            _obstore().rename(store, f"{source_path}/{file.name}", f"{target_path}/{file.name}")
+
+
 def delete_folder(folder: str) -> None:
     if not is_store(folder):
         shutil.rmtree(folder, ignore_errors=True)

@@ -21,7 +21,7 @@ from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
-from clwl_spark.tables.routing import KEPT_VALUES
+from clwl_spark.tables.routing import FIRST_HOPS, KEPT_VALUES
 from clwl_spark.tables.timestamps import DAY
 from clwl_spark.tools.conform.match import ROUTE_FIELDS, STORED_REASON, RecordFilter
 from clwl_spark.tools.shared.replayer import Replayer
@@ -49,7 +49,9 @@ def predict(lake: Lake, period: RecordFilter, rule_set: RuleSet) -> Prediction:
     """
     messages = lake.read_or_empty(MESSAGES.name)
     hops = lake.read_or_empty(HOPS.name)
-    outcomes = lake.read(OUTCOMES.name).withColumn(STORED_REASON, F.col(c.REASON))
+    outcomes = lake.read(OUTCOMES.name).select(
+        *FIRST_HOPS.names, F.col(c.REASON).alias(STORED_REASON)
+    )
 
     has_unknown_bind = F.isnull(c.BIND) & F.isnotnull(c.RECORDED_ROUTE)
     if not messages.where(has_unknown_bind & period.condition()).isEmpty():

@@ -83,9 +83,9 @@ class DiagnoseOptions(flags.PeriodOptions):
 
     def table_access(self) -> TableAccess:
         """Return the tables that `clwl diagnose` reads: the MQ configuration and the traffic."""
-        from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES
+        from clwl_spark.tables import HOP_ENDINGS, OUTCOMES, PATHS
 
-        routed = [x.name for x in (OUTCOMES, HOPS, HOP_ENDINGS)]
+        routed = [x.name for x in (OUTCOMES, PATHS, HOP_ENDINGS)]
         return replace(super().table_access(), scans_messages=True, scans=routed)
 
 

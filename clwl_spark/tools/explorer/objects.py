@@ -35,7 +35,6 @@ from clwl_spark.tables import (
     CLUSTER_SENDERS,
     GATE_FAILURES,
     GATE_RESULTS,
-    HOPS,
     MESSAGE_CHANNELS,
     MESSAGES,
     OUTCOMES,
@@ -125,10 +124,7 @@ def lake_contents(context: Context) -> LakeContents:
     lake = context.source
     states = table_states(
         lake,
-        [
-            table.name
-            for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES)
-        ],
+        [table.name for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HELD_MESSAGES)],
     )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     # Report the latest snapshots to the request's handler if they failed validation. It adds a

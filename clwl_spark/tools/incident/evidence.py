@@ -47,6 +47,7 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import CHANNEL_STATE, FIRST_NAMES, WAIT_CHANNEL
 from clwl_spark.tables.hops import AT_QMGR, FIRST_PLAN_ID
 from clwl_spark.tables.portable import nullif
+from clwl_spark.tables.routing import FIRST_HOPS
 from clwl_spark.tables.timestamps import from_epoch_micros
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.incident.model import IncidentPut, WaitingMessages
@@ -261,6 +262,7 @@ def _object_outcomes(lake: Lake, puts: PutFilter) -> DataFrame:
     relevant = plans.where(resolves_to_object | (F.col(c.VIA) != Via.LOCAL.value)).distinct()
     return (
         lake.read_or_empty(OUTCOMES.name)
+        .select(*FIRST_HOPS.names)
         .join(broadcast(relevant), c.PLAN_ID, "left")
         .fillna({c.VIA: Via.LOCAL.value})
         # A put without a destination queue, such as a failed one, is matched by its resolved name.

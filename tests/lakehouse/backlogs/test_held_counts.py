@@ -74,7 +74,7 @@ def test_a_release_announces_and_returns_only_the_times_that_it_changes(lake, fo
 
 
 def test_deleted_messages_leave_the_published_tables_with_the_next_writer(lake, folder):
-    for table in ("messages", "outcomes", "hops"):
+    for table in ("messages", "outcomes"):
         DeltaTable(folder / table).delete("put_seq > 7000")
     assert stored_progress(folder) == {"arrived": 2, "waiting": 4}
     lake.init()

@@ -1,13 +1,10 @@
 """Checks and tools on a lake in which forwarded puts share a queue manager's history."""
 
-from pathlib import Path
-
 import pytest
 from deltalake import DeltaTable
 from support.kills.pipeline_lakes import DAYS, Pipeline, day
-from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit
+from support.lakes.damaged_lakes import compact_and_vacuum
 
-from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.maintenance.verify import verify
 from clwl_spark.lakehouse.route.run import RouteOptions, route
 from clwl_spark.lakehouse.route.state_export import list_states
@@ -47,7 +44,7 @@ def test_a_healthy_lake_stays_verifiable(gateway):
         route(lake, RouteOptions(state_partitions=1, hops=hops))
         if not hops:
             assert_healthy(lake)
-    for table in ("outcomes", "hops", "router_memory"):
+    for table in ("outcomes", "paths", "router_memory"):
         compact_and_vacuum(lake, table)
     assert_healthy(lake, at_once=60)
     gateway.api.restate()
@@ -65,7 +62,7 @@ def test_damage_at_a_gateway_is_found(gateway):
     lake.merge("router_memory", state_rows(lake, intact["batch_id"], {"G": serialize_state(state)}))
     assert ("G", "channel TO.B to B") in {(x.qmgr, x.what) for x in verify(lake).differences}
     lake.merge("router_memory", state_rows(lake, intact["batch_id"], {"G": intact["payload"]}))
-    DeltaTable(lake.path("hops")).delete("qmgr = 'A' AND put_seq = 7")
+    DeltaTable(lake.path("outcomes")).update({"path_id": "0"}, "qmgr = 'A' AND put_seq = 7")
     found = {(x.qmgr, x.what) for x in verify(lake).differences}
     assert found >= {("G", "arrivals"), ("G", "counter")}
 
@@ -89,19 +86,3 @@ def test_a_gateway_that_only_forwards_survives_maintenance(gateway):
     gateway.load(3, 1, "E")
     gateway.restate()
     assert_healthy(lake)
-
-
-def test_a_lost_commit_of_hops_is_restated(gateway):
-    for first in (0, 1):
-        gateway.load(first, 1)
-        gateway.route()
-    DeltaTable(gateway.lake.path("hops")).create_checkpoint()
-    lose_newest_commit(gateway.lake, "hops")
-    gateway.load(2, 1)
-    with pytest.raises(LakeStateError, match="commit file"):
-        gateway.route()
-    for file in Path(gateway.lake.path("hops"), "_delta_log").glob("*checkpoint*"):
-        file.unlink()
-    gateway.route()
-    assert_healthy(gateway.lake)
-    assert not gateway.api.restate(dry_run=True).to_json()["needed"]

@@ -96,7 +96,7 @@ def test_the_next_writer_finishes_what_a_kill_has_left(spark, lake, folder, tmp_
 
     later = commits(folder)[before:]
     tables = [commit.parent.parent.name for commit in later]
-    for name in ("hops", "outcomes", "_clwl_final_counts", "traffic", "host_shares"):
+    for name in ("outcomes", "_clwl_final_counts", "traffic", "host_shares"):
         killed = as_of(folder, later[tables.index(name)], tmp_path / name)
         opened = cw.lake(killed, spark=spark)
         # This writer does not resume a run, and must not publish a part of one.
@@ -115,8 +115,7 @@ def test_the_next_writer_repairs_what_another_program_has_changed(lake, folder):
     lake.maintain()
     assert published(folder) == right
 
-    for table in ("outcomes", "hops"):
-        DeltaTable(folder / table).delete(f"put_time >= '{TUESDAY}T09:04:00Z'")
+    DeltaTable(folder / "outcomes").delete(f"put_time >= '{TUESDAY}T09:04:00Z'")
     lake.maintain()
     assert progress(folder) == {(TUESDAY, "arrived_late"): 4}
 

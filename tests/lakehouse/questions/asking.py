@@ -14,6 +14,7 @@ from clwl_spark.tables import (
     HOPS,
     MESSAGES,
     OUTCOMES,
+    PATHS,
     REJECTED_MESSAGES,
     ROUTE_CANDIDATES,
     RUNS,
@@ -49,7 +50,7 @@ def required(table):
     SQL names optional columns of these tables, which the printed script adds if they are missing.
     """
     named = (MESSAGES, OUTCOMES, HOPS, HELD_MESSAGES, HELD_PATHS, ROUTE_CANDIDATES, RUNS, SNAPSHOTS)
-    named += (STORED_COVERAGE, REJECTED_MESSAGES)
+    named += (STORED_COVERAGE, REJECTED_MESSAGES, PATHS)
     own = () if table in named else [x for x in table.columns if x.optional]
     return replace(table, columns=tuple(x for x in table.columns if x not in own))
 

@@ -81,12 +81,14 @@ def test_readers_see_old_or_new_results_and_kills_lose_nothing(spark, tmp_path):
 
     def read(_lake, table):
         written.append(table)
-        if table in ("outcomes", "hops"):
-            assert pipeline.results()[table] in (old[table], new[table])
+        if table in ("paths", "outcomes"):
+            results = pipeline.results()
+            for name in ("outcomes", "hops"):
+                assert results[name] in (old[name], new[name])
 
     with watching_writes(after=read):
         pipeline.api.restate()
-    assert {"outcomes", "hops"} <= set(written)
+    assert {"paths", "outcomes"} <= set(written)
 
     shutil.rmtree(pipeline.lake.root)
     shutil.copytree(stale, pipeline.lake.root)

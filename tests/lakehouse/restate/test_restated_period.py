@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from deltalake import DeltaTable
 from support.kills.pipeline_lakes import Pipeline, day, write_cluster
-from support.lakes.damaged_lakes import lose_newest_commit
 from support.lakes.templates import DAILY_HOPS
 
 import clwl_spark as cw
@@ -97,12 +96,6 @@ def test_a_restatement_replaces_the_counts_of_its_period(lake):
     assert_each_put_counts_once(lake)
 
 
-def test_lost_hops_are_restated(lake):
-    lose_newest_commit(lake.tables, "hops")
-    assert lake.restate().to_json()["messages"] == PUTS_A_DAY
-    assert_each_put_counts_once(lake)
-
-
 def test_a_cause_before_the_horizon_is_an_error_unless_a_later_start_is_requested(lake):
     lake.maintain(expire_before=day(2).date())
     ingest_late(lake, 0)
@@ -113,8 +106,8 @@ def test_a_cause_before_the_horizon_is_an_error_unless_a_later_start_is_requeste
     assert days_to_restate(lake, since=day(2)) == 2
 
 
-@pytest.mark.parametrize("table", ["outcomes", "hops"])
-def test_no_run_starts_if_a_table_forbids_deletes(lake, table):
+def test_no_run_starts_if_a_table_forbids_deletes(lake):
+    table = "outcomes"
     DeltaTable(lake.tables.path(table)).alter.set_table_properties({"delta.appendOnly": "true"})
     runs = lake.table("runs").count()
     with pytest.raises((EngineError, LakeStateError), match=table):

@@ -89,13 +89,13 @@ def test_a_copy_of_a_validated_message_is_found_on_another_day(lake):
 
 def test_a_gateways_choice_of_an_eliminated_host_fails(lake):
     route = {"dest_qmgr": "E", "channel": "TO.E"}
-    DeltaTable(lake.tables.path("hops")).update(new_values=route, predicate="at_qmgr = 'G'")
+    DeltaTable(lake.tables.path("paths")).update(new_values=route, predicate="at_qmgr = 'G'")
     assert "outcomes.eliminated" in failing(lake)
 
 
 def test_altered_shares_of_a_gateway_fail_before_and_after_they_are_counted(lake):
     route = {"dest_qmgr": "C", "channel": "TO.C"}
-    DeltaTable(lake.tables.path("hops")).update(new_values=route, predicate="at_qmgr = 'G'")
+    DeltaTable(lake.tables.path("paths")).update(new_values=route, predicate="at_qmgr = 'G'")
     assert "outcomes.shares" in failing(lake)
     lake.maintain()  # It counts the altered rows.
     assert "outcomes.shares" in failing(lake)
@@ -103,7 +103,9 @@ def test_altered_shares_of_a_gateway_fail_before_and_after_they_are_counted(lake
 
 def test_a_forwarded_put_cannot_be_bound_to_a_host_that_was_never_a_route(lake):
     route = {"dest_qmgr": "'E'", "channel": "'TO.E'", "bound": "true"}
-    DeltaTable(lake.tables.path("hops")).update(route, predicate="at_qmgr = 'G' AND put_seq > 9")
+    DeltaTable(lake.tables.path("paths")).update(
+        route, predicate="at_qmgr = 'G' AND dest_qmgr = 'B'"
+    )
     assert "outcomes.binding" in failing(lake)
 
 
@@ -133,7 +135,7 @@ def published(spark, tmp_path_factory):
 def test_a_topic_hosts_altered_copies_fail_in_every_validation(spark, published, tmp_path, values):
     lake = cw.lake(shutil.copytree(published, tmp_path / "lake"), spark=spark)
     copies = "at_qmgr = 'HOST'" if "is_local" in values else "dest_qmgr = 'B'"
-    DeltaTable(lake.tables.path("hops")).update(
+    DeltaTable(lake.tables.path("paths")).update(
         new_values=values, predicate=f"hop = 2 AND {copies}"
     )
     assert "outcomes.eliminated" in failing(lake) & failing(lake)

@@ -38,9 +38,8 @@ STEPS = (
     "router_memory",
 )
 """Tables in the order in which a batch is written; a kill may come after each."""
-HOP_STEPS = ("hop_endings", "hops")
+HOP_STEPS = ("hop_endings", "paths")
 RELEASE_STEPS = (
-    "paths",
     "held_paths",
     "held_marks",
     "held_messages",
@@ -73,7 +72,7 @@ class Killed:
 
     def tables(self, lake: Lake) -> dict[str, list[tuple[Any, ...]]]:
         """Every routed table, ordered, and what `runs` counts."""
-        names = (*ROUTED, *HOP_STEPS) if self.hops else ROUTED
+        names = (*ROUTED, *HOP_STEPS, "hops") if self.hops else ROUTED
         found = {name: _rows(lake.in_memory(name)) for name in names}
         return {**found, "runs": _rows(lake.in_memory("runs").select(COUNTED))}
 

@@ -2,13 +2,16 @@
 
 from collections import Counter
 
+import duckdb
+import pyarrow as pa
 import pyarrow.compute as pc
 from deltalake import DeltaTable
 
 from clwl_spark.lakehouse.store.creation import has_log
 from clwl_spark.lakehouse.store.ledger import Ledger
 from clwl_spark.spark.filesystem import access
-from clwl_spark.tables import IN_LEDGER, LEDGER, TABLES
+from clwl_spark.tables import HOPS, IN_LEDGER, LEDGER, TABLES
+from clwl_spark.tables.hop_view import hops_sql
 
 OF_A_RUN = {
     "run_id",
@@ -36,12 +39,21 @@ def table_folder(lake, table):
 def stored_rows(lake, table):
     """Read a table of a lake in any format without a session. A missing table has no rows."""
     place = table_folder(lake, table)
+    if table == HOPS.name and not has_log(place):
+        return _joined_hops(lake)
     if not has_log(place):
         return TABLES[table].arrow(TABLES[table].names).empty_table()
     if table in IN_LEDGER and place.endswith(LEDGER.name):
         return Ledger.in_folder(str(lake)).rows(table)
     delta = DeltaTable(place, storage_options=access.delta_options(place))
     return delta.to_pyarrow_dataset().to_table()
+
+
+def _joined_hops(lake):
+    database = duckdb.connect(config={"threads": 1})
+    for table in ("outcomes", "paths"):
+        database.register(table, stored_rows(lake, table))
+    return pa.table(database.sql(hops_sql())).cast(HOPS.arrow(HOPS.names))
 
 
 def rows_of(lake, table, ignored=OF_A_RUN):
@@ -99,4 +111,6 @@ def tables_of(lake):
     ledger = Ledger.in_folder(str(lake))
     stored = {name for name in TABLES if has_log(f"{lake}/{name}")}
     stored |= {name for name in TABLES if has_log(f"{lake}/{ledger.stored_name(name)}")}
+    if "paths" in stored:
+        stored.add(HOPS.name)
     return (stored - {LEDGER.name}) | {name for name in IN_LEDGER if len(ledger.rows(name))}

@@ -40,7 +40,7 @@ def write_and_disturb(lake, run, batch, table, once, write=commit._write_results
     write(lake, run, batch, table, once, **options)
     if table == "outcomes":
         lake.spark.sparkContext.parallelize([0], 1).foreach(kill_executor)
-    elif table == "hops":
+    else:  # The rejected messages are the last results.
         kill_driver()
 
 

@@ -11,7 +11,6 @@ from deltalake import DeltaTable
 from support.estates import small_worlds
 from support.estates.scenario_files import START
 from support.kills.writes import killed_after
-from support.lakes.damaged_lakes import compact_and_vacuum, lose_newest_commit
 from support.lakes.templates import lake_with, made_once
 from support.random_cases.clusters import merged_tables, random_case
 from support.random_cases.seed import CASES
@@ -178,7 +177,7 @@ def test_messages_whose_snapshot_was_quarantined_are_not_lost_without_a_word(spa
     ("table", "is_restatement"),
     [
         ("outcomes", False),
-        ("hops", True),
+        ("outcomes", True),
     ],
 )
 def test_a_plain_run_resumes_a_killed_one_with_its_hops(spark, tmp_path, table, is_restatement):
@@ -218,18 +217,6 @@ def arrived(spark, tmp_path, twice):
         followed(Lake(spark, str(folder)), 3)
 
     return made_once(spark, tmp_path / "arrived", "hops twice, to the end", make)
-
-
-def test_all_batches_that_hops_has_lost_are_followed_again(twice):
-    def paths(rows):
-        return told({**dict(x), "at_seq": 0} for x in rows)
-
-    rows = twice.rows("hops")
-    lose_newest_commit(twice, "hops")
-    assert paths(followed(twice, 2)) == paths(rows)
-    compact_and_vacuum(twice, "outcomes")
-    shutil.rmtree(twice.path("hops"))
-    assert paths(followed(twice, 2)) == paths(rows)
 
 
 def test_a_number_of_hops_that_cannot_be_followed_is_refused(spark, tmp_path):
@@ -275,16 +262,12 @@ def followed_as_by_the_plain_router(spark, tmp_path, worlds, null_open_id):
 
 
 @pytest.mark.parametrize(
-    ("change", "rows", "what"),
-    [
-        ({"at_qmgr": "'QMA'"}, "hop = 2", "hops whose next hop is elsewhere"),
-        (None, "hop = 3", "hops whose next hop is missing"),
-    ],
+    ("change", "predicate"), [({"at_qmgr": "'QMA'"}, "hop = 2"), (None, "hop = 3")]
 )
-def test_verify_finds_a_changed_hop(arrived, change, rows, what):
-    table, predicate = DeltaTable(arrived.path("hops")), f"{rows} AND put_seq = 5"
+def test_verify_finds_a_changed_hop(arrived, change, predicate):
+    table = DeltaTable(arrived.path("paths"))
     if change:
         table.update(change, predicate=predicate)
     else:
         table.delete(predicate)
-    assert what in [x.what for x in verify(arrived).differences]
+    assert "rows of paths that were changed" in [x.what for x in verify(arrived).differences]

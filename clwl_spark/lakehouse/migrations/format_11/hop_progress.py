@@ -122,12 +122,17 @@ def record_gaps(upgrade: Upgrade) -> None:
         first_put_time(hop_lake.read_or_empty(REJECTED_MESSAGES.name))
         for hop_lake in later_hop_lakes(lake)
     ]
-    if min(starts, default=LAST) == LAST:
-        return
+    record_missing_hops(upgrade, min(starts, default=LAST))
 
-    since = max(min(starts), first_put_time(lake.read(OUTCOMES.name)), first_whole_day(lake))
+
+def record_missing_hops(upgrade: Upgrade, first_put: int) -> None:
+    """Record that the puts from a time on have to be restated; LAST = none have to."""
+    if first_put == LAST:
+        return
+    lake = upgrade.lake
+    since = max(first_put, first_put_time(lake.read(OUTCOMES.name)), first_whole_day(lake))
     changes = recorded_changes(lake, ChangeKind.RESTATING)
-    if since == LAST or any(change.reason == _REASON for change in changes):
+    if since == LAST or any(to_epoch_micros(change.put_time) <= since for change in changes):
         return
     start = from_epoch_micros(since)
     try:
@@ -175,7 +180,7 @@ def _scanned_progress(lake: Lake) -> tuple[int, list[HopGap]]:
 
     This is for formats 1 to 4, which have no log.
     """
-    hops = lake.read_or_empty(HOPS.name)
+    hops = lake.delta_tables.read_or_empty(HOPS.name)
     hop_lakes = list(later_hop_lakes(lake))
     gaps = [
         *_stale_gaps(hop_lakes),

@@ -49,23 +49,23 @@ _NO_ENDING: Final = unknown_ending(
 def complete_hops(upgrade: Upgrade) -> None:
     """Give each hop its run, its first plan and `happens`, and each path an ending."""
     lake = upgrade.lake
-    if not lake.exists(HOPS.name):
+    old = lake.delta_tables
+    if not old.exists(HOPS.name):
         return
-    periods = _periods(lake.read(HOPS.name).where(F.isnull(HAPPENS)))
+    periods = _periods(old.read(HOPS.name).where(F.isnull(HAPPENS)))
     if not periods:
         return
+    old.create([HOPS])  # This adds the columns.
     lake.create([HOP_ENDINGS])
     for times in periods:
         with queries_released(lake.spark), releasing():
-            hops = _completed_hops(lake, times)
-            with _keeping_waits(lake, HOPS):
-                rewrite(lake, HOPS, hops, times)
+            rewrite(old, HOPS, _completed_hops(lake, times), times)
     upgrade.note("Added the run and the first plan to the stored hops.")
 
 
 def _completed_hops(lake: Lake, times: TimeRanges) -> DataFrame:
     """Return the hops of some put times, with the columns that they lack filled in."""
-    stored = lake.read_times(HOPS.name, times)
+    stored = lake.delta_tables.read_times(HOPS.name, times)
     hops = stored.withColumn(_PUT, put_key())
     is_old = F.isnull(HAPPENS)
 
@@ -103,12 +103,12 @@ def complete_held_messages(upgrade: Upgrade) -> None:
             stored = lake.read_times(table.name, times)
             rows = stored.withColumn(_PUT, put_key()).join(_first_puts(lake, times), _PUT, "left")
             rows = _with_nulls_filled(rows, stored, {c.RUN_ID: F.col(_ITS_RUN)})
-            with _keeping_waits(lake, table):
+            with keeping_waits(lake, table):
                 rewrite(lake, table, rows, times)
 
 
 @contextmanager
-def _keeping_waits(lake: Lake, table: Table) -> Iterator[None]:
+def keeping_waits(lake: Lake, table: Table) -> Iterator[None]:
     """Keep a commit to a table from making the held messages look out of date.
 
     They would be followed again, under newer rules. That is also all that a kill in between does.

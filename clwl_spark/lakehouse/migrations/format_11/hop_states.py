@@ -264,7 +264,7 @@ def _with_first_state_dated(
 
 def _last_arrivals(lake: Lake) -> dict[str, int]:
     """Return the latest put time of the messages that were forwarded to each queue manager."""
-    later_hops = lake.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
+    later_hops = lake.delta_tables.read_or_empty(HOPS.name).where(F.col(HOP) > 1)
     return dict(later_hops.groupBy(AT_QMGR).agg(F.unix_micros(F.max(c.PUT_TIME))).collect())
 
 
@@ -332,5 +332,5 @@ def lacking_batches(lake: Lake, log: Sequence[Row]) -> list[Row]:
     writer = f"clwl-{log[-1][QUERY_ID]}-{HOPS.name}"
     last_in_hops = lake.newest_transaction(HOPS.name, writer)
     if last_in_hops == NO_TRANSACTION:  # Spark does not show transactions, and they can expire.
-        last_in_hops = last_in_states if lake.count(HOPS.name) else -1
+        last_in_hops = last_in_states if lake.delta_tables.count(HOPS.name) else -1
     return [batch for batch in log if batch[BATCH_ID] > min(last_in_states, last_in_hops)]

@@ -145,7 +145,7 @@ def finish_killed_batch(upgrade: Upgrade) -> None:
         if since < LAST:
             record_stale(lake, [since], "an earlier release began a batch under other rules")
     if last[HOP_LIMIT]:
-        lake.create([HOPS, PATHS])  # Format 6 had no paths.
+        lake.create([PATHS])  # Format 6 had no paths.
     resume_killed_run(lake, with_last_run_settings(lake, route_options(upgrade.context.settings)))
     upgrade.note(f"Finished batch {last[BATCH]}, whose run had been killed.")
 
@@ -188,7 +188,8 @@ def add_hop_limits(upgrade: Upgrade) -> None:
     if earlier.runs_upto == NO_BATCH:
         return
     is_cut_off = F.col(ENDS).isin([end.value for end in CUT_OFF])
-    counts = lake.read_or_empty(HOPS.name).where(is_cut_off).groupBy(c.RUN_ID).count()
+    hops = lake.delta_tables.read_or_empty(HOPS.name)
+    counts = hops.where(is_cut_off).groupBy(c.RUN_ID).count()
     cut_off: dict[str | None, int] = dict(counts.collect())
     with _completing_runs(lake) as runs:
         followed = [run for run in runs if run[BATCH] <= earlier.runs_upto]

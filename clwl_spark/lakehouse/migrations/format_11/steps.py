@@ -22,6 +22,7 @@ from clwl_spark.lakehouse.migrations.format_11 import (
     timelines,
     validations,
 )
+from clwl_spark.lakehouse.migrations.format_12 import hops
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 
@@ -32,6 +33,7 @@ def refresh_derived(upgrade: Upgrade) -> None:
 
 STEPS: Final = (
     ledger.copy_rows,
+    hops.prepare,
     old_tables.add_columns,
     table_parts.add_parts,
     # Routing must be able to continue, so that a killed batch can be finished before rows change.
@@ -49,6 +51,7 @@ STEPS: Final = (
     hop_rows.complete_hops,
     hop_rows.complete_held_messages,
     runs.add_hop_limits,
+    hops.convert_outcomes,  # The later steps use today's code, which reads the view.
     timelines.add_zones,
     acceptances.name_causes,
     feeds.accept_gaps,

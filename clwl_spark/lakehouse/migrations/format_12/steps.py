@@ -5,6 +5,7 @@ from typing import Final
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
 from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
 from clwl_spark.lakehouse.migrations.format_12 import (
+    hops,
     intent,
     old_counts,
     old_findings,
@@ -22,7 +23,10 @@ def add_columns(upgrade: Upgrade) -> None:
 
 STEPS: Final = (
     published.create_tables,
+    hops.prepare,
     add_columns,
+    hops.convert_outcomes,
+    hops.replace_table,
     stop_earlier_expiry,
     sources.unstate_default_pauses,
     sources.remove_scrapes_without_channel,

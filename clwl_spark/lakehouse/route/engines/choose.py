@@ -30,7 +30,7 @@ from clwl_spark.lakehouse.store.sessions import is_left_to_spark
 from clwl_spark.settings import Settings
 from clwl_spark.spark.filesystem.locations import join_path
 from clwl_spark.spark.frames import where_greatest
-from clwl_spark.tables import HOPS, MESSAGES, OUTCOMES, RUNS
+from clwl_spark.tables import MESSAGES, OUTCOMES, RUNS
 
 IN_CHECKPOINT: Final = (
     "the lake records its progress and routing state only in the Spark checkpoint"
@@ -169,23 +169,17 @@ def routes_embedded(lake: Lake, run: Run, engine: str) -> bool:
     if not (is_required or was_begun_embedded):
         return _is_beyond_streams(lake, run)
 
-    why = why_not_embedded(lake, has_hops=bool(run.hop_limit))
+    why = why_not_embedded(lake)
     if why:
         raise EngineError(f"the embedded engine cannot route this lake: {why}; use --engine spark")
     return True
 
 
-def why_not_embedded(lake: Lake, *, has_hops: bool = False) -> str:
-    """Return why the embedded engine cannot route a lake; '' if it can.
-
-    With `has_hops`, it must also be able to write the table `hops`.
-    """
+def why_not_embedded(lake: Lake) -> str:
+    """Return why the embedded engine cannot route a lake; '' if it can."""
     if not lake.backend.shows_files:
         return _NOT_LOCAL
-    why = why_tables_need_spark(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
-    if has_hops and not why:
-        return why_unwritable(lake.path(HOPS.name), HOPS)
-    return why
+    return why_tables_need_spark(lake.path(MESSAGES.name), lake.path(OUTCOMES.name))
 
 
 def _is_beyond_streams(lake: Lake, run: Run) -> bool:
@@ -198,4 +192,4 @@ def _is_beyond_streams(lake: Lake, run: Run) -> bool:
     if not lake.backend.shows_files:
         return False
     stream_would_misread = has_lost_its_end(lake, run) or needs_keys(lake, run)
-    return stream_would_misread and not why_not_embedded(lake, has_hops=bool(run.hop_limit))
+    return stream_would_misread and not why_not_embedded(lake)

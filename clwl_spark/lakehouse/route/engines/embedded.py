@@ -112,7 +112,7 @@ from clwl_spark.spark.filesystem.files import copy_into, delete_file
 from clwl_spark.spark.filesystem.locations import absolute, join_path
 from clwl_spark.spark.frames import frame_from_arrow
 from clwl_spark.spark.parallel import runs_on_this_machine
-from clwl_spark.tables import BALANCE_HISTORY, HOPS, MESSAGES, REJECTED_MESSAGES, TABLES
+from clwl_spark.tables import BALANCE_HISTORY, MESSAGES, OUTCOMES, REJECTED_MESSAGES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.routing import PUT_COLUMNS
 
@@ -254,16 +254,15 @@ class EmbeddedResult:
     def _read_blocks(self) -> Iterator[pa.RecordBatch]:
         return map(BytesFile.as_row, chain.from_iterable(self.routed.blocks.values()))
 
-    def results(self, table: str, *, missing_only: bool) -> Results:
-        """Write the outcomes or hops to uncommitted Parquet files, and return those.
+    def outcomes(self, *, missing_only: bool) -> Results:
+        """Write the outcomes to uncommitted Parquet files, and return those.
 
         With `missing_only`, the messages that the table already has are left out.
         """
-        is_hops = table == HOPS.name
-        reader = ResultReader(self.walk and self.walk.legs, is_hops)
-        files = self.batch.write_files(self.pending, self.routed, table, reader)
+        reader = ResultReader(self.walk and self.walk.legs)
+        files = self.batch.write_files(self.pending, self.routed, reader)
         if missing_only:
-            return missing_results(self.batch.lake, table, files, self._scratch)
+            return missing_results(self.batch.lake, files, self._scratch)
         return files
 
     def rejected(self, *, missing_only: bool) -> Results:
@@ -559,10 +558,9 @@ class _EmbeddedBatch:
         self,
         pending: PendingMessages,
         routed: RoutedBuckets,
-        table: str,
         reader: ResultReader,
     ) -> list[DataFile]:
-        """Write routing results to uncommitted Parquet files of a table; return the files.
+        """Write routing results to uncommitted Parquet files of `outcomes`; return the files.
 
         The files follow the order of the splits in `pending`. A walk has sorted its messages, and
         gets a file for each task that joined them. `reader` unpacks its blocks into rows.
@@ -577,7 +575,8 @@ class _EmbeddedBatch:
         else:
             files = [((name, tuple(walked)),) for name, walked in routed.blocks.items()]
 
-        indexed = indexed_columns(self.lake.properties(table), TABLES[table])
+        table = OUTCOMES.name
+        indexed = indexed_columns(self.lake.properties(table), OUTCOMES)
         destination = Destination(absolute(self.lake.path(table)), self.run.run_id, indexed)
         attempt = uuid.uuid4().hex  # an earlier attempt at this batch may have committed its files
         tasks = []
@@ -731,17 +730,16 @@ def _combine_splits(task: _CombineTask) -> Sequence[Split]:
     return copies
 
 
-def missing_results(
-    lake: Lake, table: str, files: Sequence[DataFile], scratch: Path
-) -> list[DataFile]:
-    """Return result files that have only the messages which `table` does not have yet.
+def missing_results(lake: Lake, files: Sequence[DataFile], scratch: Path) -> list[DataFile]:
+    """Return result files that have only the messages which `outcomes` does not have yet.
 
     A killed attempt at the batch may have stored some of the rows. The result is filtered copies of
     the uncommitted `files`, in the table's folder. The originals are deleted.
     """
+    table = OUTCOMES.name
     folder = lake.path(table)
     originals = [(join_path(folder, file.name), file.statistics["numRecords"]) for file in files]
-    indexed = indexed_columns(lake.properties(table), TABLES[table])
+    indexed = indexed_columns(lake.properties(table), OUTCOMES)
 
     copies = []
     for path, _ in _files_with_new_keys(lake, table, originals, scratch):

@@ -103,11 +103,10 @@ from clwl_spark.spark.parallel import task_count
 from clwl_spark.spark.streams import batches_run_in_process, run_batches
 from clwl_spark.tables import (
     BALANCE_HISTORY,
-    HOPS,
+    OUTCOMES,
     REJECTED_MESSAGES,
     ROUTER_MEMORY,
     SAVED_STATES,
-    TABLES,
     Table,
 )
 from clwl_spark.tables import columns as c
@@ -640,24 +639,23 @@ class _SparkResult:
         """The plan of the batch's later hops; None if only first hops were routed."""
         return self.batch.walk
 
-    def results(self, table: str, *, missing_only: bool) -> Results:
-        """Return the outcomes or hops, as uncommitted files if the table can take those.
+    def outcomes(self, *, missing_only: bool) -> Results:
+        """Return the outcomes, as uncommitted files if the table can take those.
 
         With `missing_only`, the messages that the table already has are left out.
         """
         lake = self.batch.lake
         walk = self.batch.walk
         run_id = self.batch.run.run_id
-        is_hops = table == HOPS.name
-        reader = ResultReader(walk and walk.legs, is_hops)
-        if not missing_only and lake.backend.takes_files(table):
-            return _write_result_files(lake, table, self.routed, reader, run_id)
+        reader = ResultReader(walk and walk.legs)
+        if not missing_only and lake.backend.takes_files(OUTCOMES.name):
+            return _write_result_files(lake, self.routed, reader, run_id)
 
         # Python returns the results in groups, and `inline` expands each group into its rows.
         grouped = self.routed.mapInArrow(reader.grouped, reader.grouped_schema)
         rows = grouped.select("*", F.inline(GROUP), F.lit(run_id).alias(c.RUN_ID))
-        rows = rows.select(*TABLES[table].names)
-        return with_new_keys(rows, lake.read(table)) if missing_only else rows
+        rows = rows.select(*OUTCOMES.names)
+        return with_new_keys(rows, lake.read(OUTCOMES.name)) if missing_only else rows
 
     def rejected(self, *, missing_only: bool) -> Results:
         """Return a row per rejected message; with `missing_only`, those not yet stored."""
@@ -741,18 +739,18 @@ def _collect_headers(blocks: DataFrame) -> list[Row]:
 
 
 def _write_result_files(
-    lake: Lake, table: str, blocks: DataFrame, reader: ResultReader, run_id: str
+    lake: Lake, blocks: DataFrame, reader: ResultReader, run_id: str
 ) -> list[DataFile]:
-    """Write outcomes or hops from Spark's Python tasks to uncommitted files in the table's folder.
+    """Write outcomes from Spark's Python tasks to uncommitted files in the table's folder.
 
     Arrow writes outcomes several times faster than Spark. The files go to a staging folder first,
     so that those of a failed or repeated task can be deleted.
     """
-    folder = Path(lake.path(table)).absolute()
+    folder = Path(lake.path(OUTCOMES.name)).absolute()
     for abandoned in folder.glob(f"{_STAGED}*"):
         shutil.rmtree(abandoned, ignore_errors=True)
     staging_folder = folder / f"{_STAGED}{uuid.uuid4().hex}"
-    indexed = indexed_columns(lake.properties(table), TABLES[table])
+    indexed = indexed_columns(lake.properties(OUTCOMES.name), OUTCOMES)
     write = partial(write_blocks, reader, Destination(str(staging_folder), run_id, indexed))
     try:
         staging_folder.mkdir()

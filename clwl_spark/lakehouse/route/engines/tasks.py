@@ -615,7 +615,7 @@ def _collect_block(
 
 @dataclass(frozen=True, slots=True)
 class WriteTask:
-    """A file of outcomes or hops to write, from the routed blocks of these splits, in order."""
+    """A file of outcomes to write, from the routed blocks of these splits, in order."""
 
     splits: tuple[tuple[str, tuple[BytesFile, ...]], ...]
     destination: Destination

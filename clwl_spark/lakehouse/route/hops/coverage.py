@@ -7,29 +7,23 @@ time on are incomplete until then. Put times are in microseconds, and LAST stand
 """
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 import pyarrow.compute as pc
 
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts
-from clwl_spark.lakehouse.runs.progress import BATCH, NO_BATCH
-from clwl_spark.lakehouse.runs.runs import DONE, finished_runs, newest_run, run_after
-from clwl_spark.lakehouse.runs.staleness import record_change, recorded_changes
+from clwl_spark.lakehouse.runs.runs import finished_runs
+from clwl_spark.lakehouse.runs.staleness import recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
-from clwl_spark.lakehouse.store.protocol import NO_TRANSACTION
 from clwl_spark.mq.vocabulary import DAILY_HOPS
-from clwl_spark.routing.links.hops import check_hops
-from clwl_spark.routing.options import RouteOptions
 from clwl_spark.rows import Row
-from clwl_spark.tables import HOP_ENDINGS, HOPS, OUTCOMES, RUNS
-from clwl_spark.tables import columns as c
+from clwl_spark.tables import HOP_ENDINGS, OUTCOMES, PATHS, RUNS
 from clwl_spark.tables.hops import ENDS, HOP
 from clwl_spark.tables.runs import CUT_OFF_PATHS, HOP_LIMIT, OLDEST_PUT_TIME, RESTATES, ChangeKind
 from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
-HOP_TABLES: Final = (HOPS, HOP_ENDINGS)
+HOP_TABLES: Final = (PATHS, HOP_ENDINGS)
 GOES_ON: Final = "GOES_ON"
 
 
@@ -54,26 +48,23 @@ def kept_hop_limit(lake: Lake) -> int:
 
 def hops_missing_from(lake: Lake, limit: int) -> int:
     """Return the earliest put time whose path lacks hops up to `limit`; LAST if none does."""
-    committed_batch = _last_committed_batch(lake)
     gaps: list[HopGap] = []
     names = (OUTCOMES.name, OLDEST_PUT_TIME, RESTATES, HOP_LIMIT, CUT_OFF_PATHS)
     for run in finished_runs(lake, *names):
-        gaps = _gaps_after(run, gaps, committed_batch)
+        gaps = _gaps_after(run, gaps)
     for restatement in recorded_changes(lake, ChangeKind.RESTATING):
         gaps.append(HopGap(to_epoch_micros(restatement.put_time), stored_hops=0))
     return min((gap.since for gap in gaps if gap.stored_hops < limit), default=LAST)
 
 
-def _gaps_after(run: Row, gaps: list[HopGap], committed_batch: int) -> list[HopGap]:
+def _gaps_after(run: Row, gaps: list[HopGap]) -> list[HopGap]:
     """Return the gaps that are left after a finished run.
 
-    A restatement closes gaps. A run adds one if it cut paths off, or if its hops are not stored.
-    `committed_batch` is the newest batch that table `hops` has.
+    A restatement closes gaps. A run adds one if it cut paths off, or followed no hops.
     """
     # `runs` counts each run's outcomes in a column that has the name of that table.
     has_messages = run[OUTCOMES.name]
-    has_lost_hops = has_messages and run[BATCH] > committed_batch
-    stored_hops = 0 if has_lost_hops else (run[HOP_LIMIT] or 0)
+    stored_hops = run[HOP_LIMIT] or 0
     if run[RESTATES] and stored_hops:
         start = Period.from_text(run[RESTATES]).start
         # A restatement to more hops starts early enough to close every gap with fewer, unless the
@@ -89,46 +80,6 @@ def _gaps_after(run: Row, gaps: list[HopGap], committed_batch: int) -> list[HopG
         oldest = run[OLDEST_PUT_TIME]
         gaps = [*gaps, HopGap(FIRST if oldest is None else to_epoch_micros(oldest), stored_hops)]
     return gaps
-
-
-def record_lost_hops(lake: Lake) -> None:
-    """Record that puts have to be restated, if table `hops` has lost the commits of their runs.
-
-    This has to happen before the next run, whose commit would hide the loss.
-    """
-    # A loss shows in Delta's transaction IDs, which Spark cannot read.
-    if not lake.backend.shows_transactions:
-        return
-    runs = lake.in_memory(RUNS.name)
-    is_lost = (pc.field(BATCH) > _last_committed_batch(lake)) & (pc.field(c.STATUS) == DONE)
-    had_hops = (pc.field(HOP_LIMIT) > 0) & (pc.field(OUTCOMES.name) > 0)
-    since = pc.min(runs.filter(is_lost & had_hops)[OLDEST_PUT_TIME]).as_py()
-    if not since:
-        return
-    restatements = recorded_changes(lake, ChangeKind.RESTATING)
-    # A restatement that is already due from that time or earlier covers the loss.
-    if all(restatement.put_time > since for restatement in restatements):
-        record_change(lake, ChangeKind.RESTATING, since, "table hops has lost commits")
-
-
-def _last_committed_batch(lake: Lake) -> int:
-    """Return the newest batch that has committed to table `hops`; NO_BATCH if none has.
-
-    The hops of any later run are lost, as after a RESTORE. Without evidence of such a loss, the
-    result is the batch of the last run.
-    """
-    last_run = newest_run(lake)
-    if last_run is None or not lake.exists(HOPS.name):
-        return NO_BATCH
-    # Each batch commits to `hops` under this application ID, with its batch ID as the version.
-    writer = run_after(last_run).once(HOPS.name).application
-    committed = lake.newest_transaction(HOPS.name, writer)
-    if committed != NO_TRANSACTION:
-        return committed
-    # Spark does not show transactions, and they can expire. Only an empty table proves a loss.
-    if lake.backend.shows_transactions and not lake.count(HOPS.name):
-        return NO_BATCH
-    return int(last_run[BATCH])
 
 
 def count_hops(counted: DispositionCounts) -> list[dict[str, Any]]:
@@ -153,10 +104,3 @@ def hop_figures(by_hop: Mapping[tuple[int, str | None], int]) -> list[dict[str, 
     return [
         {HOP: hop, "messages": sum(by_end.values()), ENDS: by_end} for hop, by_end in counts.items()
     ]
-
-
-def prepare_hops(lake: Lake, options: RouteOptions, hops: int) -> RouteOptions:
-    """Get a lake ready for runs with a hop limit, and return their options."""
-    check_hops(hops)
-    record_lost_hops(lake)
-    return replace(options, hops=hops)

@@ -43,7 +43,7 @@ SELECT
   CAST(NULL AS TIMESTAMP) AS delayed_until, CAST(NULL AS STRING) AS wait_cause,
   CAST(NULL AS STRING) AS wait_qmgr, CAST(NULL AS STRING) AS wait_object, h.route_source
 FROM shown_held_messages AS m
-RIGHT JOIN hops AS h
+RIGHT JOIN shown_hops AS h
   ON h.qmgr = m.qmgr AND h.put_seq = m.put_seq AND h.put_time = m.put_time
   AND h.first_plan_id = m.first_plan_id AND (h.message_id IS NOT DISTINCT FROM m.message_id)
   AND (h.run_id IS NOT DISTINCT FROM m.run_id)

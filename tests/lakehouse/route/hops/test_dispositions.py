@@ -149,7 +149,8 @@ def test_puts_that_were_not_followed_end_as_unknown_unless_they_failed(lake, tmp
 def test_a_path_whose_later_hops_are_lost_ends_as_unknown(lake):
     opened, tables = lake
     opened.route(hops=3)
-    DeltaTable(f"{tables.root}/hops").delete("put_seq = 1 AND hop > 1")
+    (put,) = tables.rows("outcomes", "put_seq", [1])
+    DeltaTable(f"{tables.root}/paths").delete(f"path_id = {put['path_id']} AND hop > 1")
     found = sum_dispositions(Counts.of_detail(Lake(tables.spark, tables.root)))
     assert found.totals == TOTALS - Counter(["delivered"]) + Counter(["unknown"])
 
