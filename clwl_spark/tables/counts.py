@@ -36,7 +36,7 @@ NOT_FOLLOWED: Final = "NOT_FOLLOWED"
 
 _PER_MESSAGE: Final = (c.PUT_SEQ, c.MESSAGE_ID, c.PUT_TIME, j.AT_SEQ, j.CLASS_ID, c.RUN_ID)
 _COMMENTS: Final = {
-    j.HOP: "Hop number; 0 = the row of outcomes, which has only that table's columns",
+    j.HOP: "Hop number, from 1. Leave out the rows with 0, which are internal",
     c.OBJECT_NAME: "Object that is put to on at_qmgr, or its class of names, such as AMQ.*",
 }
 _STEP_COLUMNS: Final = tuple(

@@ -387,8 +387,8 @@ class PeriodPaths:
         holds = pc.is_in(paths[ENDING_ID], pa.array(holding_ids, pa.int64()))
         is_at_obstacle = _is_at(self._history, paths, [*queues, *self._unsent])
         self.touched = paths.filter(pc.or_(holds, is_at_obstacle))
-        # Also select the other paths of the same first puts. Identical puts share a key, so their
-        # hops can be told apart only if all of their paths are known.
+        # Also select the other paths of the same first puts. Identical puts share a key, so if one
+        # is held, all of them are stored with their paths.
         first_put_columns = [c.SNAPSHOT_ID, FIRST_PLAN_ID]
         all_paths = self._paths.select([PATH_ID, *first_put_columns])
         selected = all_paths.join(

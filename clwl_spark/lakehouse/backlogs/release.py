@@ -468,15 +468,14 @@ def follow_planned(lake: Lake, planned: PlannedRelease, traffic: Traffic) -> Fol
     # `starts` has a key for each path that can be affected.
     path_ids = list(planned.plan.starts)
 
-    # Other paths can have traffic for much longer, and their hops need not be read.
+    # Other paths can have traffic for much longer, and their outcomes need not be read.
     counts = select_rows(traffic.counts, PATH_ID, path_ids)
     first_put = pc.min(counts[FIRST_PUT]).value
     last_put = pc.max(counts[LAST_PUT]).value
     times = TimeRanges.of([(first_put, last_put + 1)])
 
-    paths = select_rows(traffic.paths, PATH_ID, path_ids)
     most_messages = pc.sum(counts[WEIGHT]).as_py()
-    results = follow_messages(lake, times, planned.plan, paths, planned.touched, most_messages)
+    results = follow_messages(lake, times, planned.plan, planned.touched, most_messages)
 
     # One query returns both the counts and the paths.
     held = results.where(F.isnull(PATH_ROWS)).drop(PATH_ROWS)

@@ -26,7 +26,6 @@ from clwl_spark.lakehouse.backlogs.task_input import (
     KEY,
     OWN_COLUMNS,
     PUT,
-    PathHashes,
     read_affected,
 )
 from clwl_spark.mq.vocabulary import Bind, Persistence
@@ -44,7 +43,6 @@ from clwl_spark.tables.backlogs import (
 )
 from clwl_spark.tables.counts import PATH_ID
 from clwl_spark.tables.hops import SUBSCRIPTION
-from clwl_spark.tables.routing import OPTIONS
 
 SLICE: Final = "slice"
 PATH_ROWS: Final = "path_rows"
@@ -72,17 +70,16 @@ Batches = Iterable[pa.RecordBatch]
 
 
 def pack_slices(
-    hashes: PathHashes, limits: Sequence[int], times: Sequence[int], batches: Batches
+    limits: Sequence[int], times: Sequence[int], batches: Batches
 ) -> Iterator[pa.RecordBatch]:
-    """Yield a block for each slice of some hops and options.
+    """Yield a block for each slice of some outcomes and their rows of `messages`.
 
     Args:
-        hashes: the hashes of each path's hops, by which a message's path is recognized.
         limits: the plan's length limits.
         times: its `turning_points`.
     """
     for number, rows in _by_slice(batches):
-        messages = read_affected(hashes, rows)
+        messages = read_affected(rows)
         if not messages.num_rows:
             continue
         codes, kinds = factorize_rows(_kinds(messages, limits, times))
@@ -94,7 +91,7 @@ def pack_slices(
         tables = {
             _KINDS: kinds,
             _NUMBERS: pa.table(numbers),
-            _MESSAGES: messages.select([KEY, *OWN_COLUMNS, *OPTIONS, PATH_ID]),
+            _MESSAGES: messages.select([KEY, *OWN_COLUMNS]),
         }
         packed = {name: to_ipc(table, compress=True) for name, table in tables.items()}
         yield _block(packed | {SLICE: number, _SIZE: messages.num_rows})
@@ -195,7 +192,7 @@ def _first_steps(plan: ReleasePlan, path: int, traits: Traits) -> tuple[int, ...
         known._replace(length=bisect_left(plan.limits, known.length or 0)): steps
         for known, steps in plan.starts[path].items()
     }
-    # If a row of `messages` was deleted after it was counted, its options are lost, and its traits
+    # If a row of `messages` was deleted after it was routed, its group is lost, and its traits
     # may match none that were planned. It then takes the steps of any other traits.
     return tuple(planned.get(traits) or next(iter(planned.values())))
 

@@ -15,7 +15,7 @@ from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.plans.classes import placeholders_of, split_by_name, with_real_names
 from clwl_spark.routing.results.answers import ANSWER_SCHEMA, route_sources
 from clwl_spark.routing.transport.blocks import CLASS_ID, FOR_COUNTS, ROW, from_ipc
-from clwl_spark.tables import HOP_RESULTS, HOPS
+from clwl_spark.tables import HOP_RESULTS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables import hops as hop_columns
 
@@ -36,8 +36,6 @@ HOP_ANSWERS: Final = (
     c.ROUTE_SOURCE,
 )
 """The columns that those messages share, in the results of `cw.route`."""
-STORED_ANSWERS: Final = tuple(name for name in HOPS.names if name not in (*PER_HOP, c.RUN_ID))
-"""The same in a lake."""
 _CODE_BYTES: Final = np.dtype(np.int32).itemsize
 
 

@@ -21,7 +21,6 @@ from clwl_spark.routing.results.hop_rows import (
     HOP_ANSWERS,
     KIND_WALKED,
     PER_HOP,
-    STORED_ANSWERS,
     CodedRows,
     WalkedBlock,
     positions_in_groups,
@@ -213,25 +212,21 @@ GROUP: Final = "grouped"
 
 @dataclass(frozen=True, slots=True)
 class ResultReader:
-    """Unpacks routed blocks into rows of `outcomes` or `hops`. A walk's blocks need its legs."""
+    """Unpacks routed blocks into rows of a lake's `outcomes`. A walk's blocks need its legs."""
 
     legs: pa.Table | None = None
-    has_hops: bool = False
 
     @property
     def grouped_schema(self) -> StructType:
         """The schema of the rows that `grouped` yields."""
-        table = HOPS if self.has_hops else OUTCOMES
         answers, per_message = self._grouped_names
-        message = from_arrow_schema(table.arrow(per_message))
+        message = from_arrow_schema(OUTCOMES.arrow(per_message))
         group = StructField(GROUP, ArrayType(message))
-        return StructType([*from_arrow_schema(table.arrow(answers)), group, _ERROR_FIELD])
+        return StructType([*from_arrow_schema(OUTCOMES.arrow(answers)), group, _ERROR_FIELD])
 
     @property
     def _grouped_names(self) -> tuple[Sequence[str], Sequence[str]]:
         """The columns that the messages of a group share, and those that each has for itself."""
-        if self.has_hops:
-            return STORED_ANSWERS, PER_HOP
         if self.legs is None:
             per_message = (*_PER_MESSAGE, *FOR_OUTCOMES, c.COPY_NUMBER, *_OF_WALK)
         else:
@@ -244,8 +239,6 @@ class ResultReader:
         for streams in _BlockStreams.all_in(batches):
             if self.legs is None:
                 yield _stored_first_hops(streams)
-            elif self.has_hops:
-                yield WalkedBlock(self.legs, *streams).hops(shared=STORED_ANSWERS)
             else:
                 yield WalkedBlock(self.legs, *streams).stored_outcomes(paths.traits)
 

@@ -23,32 +23,30 @@ from clwl_spark.lakehouse.backlogs.model import (
     Wait,
 )
 from clwl_spark.lakehouse.backlogs.simulation import MessageKind, Messages, simulate, turning_points
-from clwl_spark.lakehouse.backlogs.task_input import HOP_HASH, KEY, OWN_COLUMNS, PUT, read_affected
+from clwl_spark.lakehouse.backlogs.task_input import KEY, OWN_COLUMNS, PUT, read_affected
 from clwl_spark.routing.paths.channels import Link
 from clwl_spark.tables.backlogs import HELD_MESSAGES
-from clwl_spark.tables.routing import OPTIONS
 from clwl_spark.tables.timestamps import LAST
 
 INPUT = pa.schema(
     [
-        *((name, pa.int64()) for name in (PUT, KEY, HOP_HASH, "group_id")),
+        *((name, pa.int64()) for name in (PUT, KEY, "group_id")),
         ("logical_order", pa.bool_()),
         ("recorded_route", pa.string()),
-        *HELD_MESSAGES.arrow([*OWN_COLUMNS, *OPTIONS]),
+        *HELD_MESSAGES.arrow(OWN_COLUMNS),
     ]
 )
-EAST, WEST, UNPLANNED = 1, 2, 3
-HOPS = {EAST: [10, 200], WEST: [10, 3000], UNPLANNED: [10, 50_000]}
+EAST, WEST = 1, 2
 
 
-def message(key, path, time=0, length=None, **first_hop):
-    """Return the task's rows for a message. Without a length, its row of `messages` is deleted."""
-    first, second = ({PUT: key, KEY: key, HOP_HASH: hop} for hop in HOPS[path])
-    first |= {"qmgr": "A", "put_time": time, "put_seq": 0, "object_name": str(key)} | first_hop
-    return [first, second, *([] if length is None else [{PUT: key, "msg_length": length}])]
+def message(key, path, time=0, group=None, **cells):
+    """Return the task's rows for a message. Without a group, its row of `messages` is deleted."""
+    outcome = {PUT: key, KEY: key, "path_id": path, "qmgr": "A", "put_time": time, "put_seq": 0}
+    outcome |= {"object_name": str(key)} | cells
+    return [outcome, *([] if group is None else [{PUT: key, "group_id": group}])]
 
 
-# The messages, and the (key, path, length) of those that are read, in order.
+# The messages, and the (key, path, group) of those that are read, in order.
 INPUTS = {
     "puts are ordered by time, sender and number": (
         [
@@ -72,25 +70,23 @@ INPUTS = {
         ],
         [(1, EAST, 7), (1, EAST, 7), (1, WEST, 7), (2, EAST, None)],
     ),
-    "tied puts get the greatest of their lengths": (
+    "tied puts get the greatest of their groups": (
         [message(1, EAST, 0, 5), message(1, WEST, 0, 5000), message(2, EAST, 1, 9)],
         [(1, EAST, 5000), (1, WEST, 5000), (2, EAST, 9)],
     ),
-    "other paths are left out": ([message(1, UNPLANNED), message(2, EAST)], [(2, EAST, None)]),
-    "no message is on a planned path": ([message(1, UNPLANNED)], []),
-    "hops without a first are left out": ([message(1, EAST, qmgr=None)], []),
+    "a row of messages without an outcome is left out": ([message(1, EAST, 0, 5)[1:]], []),
 }
 
 
 @pytest.mark.parametrize("rows_per_batch", [1, 100])
 @pytest.mark.parametrize("case", INPUTS)
-def test_shuffled_hops_are_matched_to_their_paths_and_options(case, rows_per_batch):
+def test_shuffled_outcomes_are_ordered_and_matched_to_their_options(case, rows_per_batch):
     messages, expected = INPUTS[case]
     rows = [row for own in messages for row in own]
     Random(rows_per_batch).shuffle(rows)
     batches = pa.Table.from_pylist(rows, INPUT).to_batches(rows_per_batch)
-    affected = read_affected({x: HOPS[x] for x in (EAST, WEST)}, pa.Table.from_batches(batches))
-    found = [(int(x["object_name"]), x["path_id"], x["msg_length"]) for x in affected.to_pylist()]
+    affected = read_affected(pa.Table.from_batches(batches))
+    found = [(int(x["object_name"]), x["path_id"], x["group_id"]) for x in affected.to_pylist()]
     assert found == expected
 
 

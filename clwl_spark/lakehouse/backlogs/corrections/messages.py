@@ -36,7 +36,6 @@ from clwl_spark.lakehouse.backlogs.corrections.records import (
     recorded_days,
 )
 from clwl_spark.lakehouse.backlogs.corrections.shares import Exchange
-from clwl_spark.lakehouse.backlogs.messages import hop_hash
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.backlogs.rows import (
     ENDINGS,
@@ -54,7 +53,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import select_rows
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOPS, OUTCOMES, QUEUE_MANAGERS
+from clwl_spark.tables import OUTCOMES, QUEUE_MANAGERS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
     EVIDENCE,
@@ -73,12 +72,11 @@ from clwl_spark.tables.backlogs import (
     Part,
 )
 from clwl_spark.tables.counts import PATH_ID, STEP
-from clwl_spark.tables.hops import CLASS_ID, ENDING_ID, FIRST_PLAN_ID, HOP
+from clwl_spark.tables.hops import ENDING_ID, FIRST_PLAN_ID
 from clwl_spark.tables.timestamps import DAY, MINUTE
 
 _KEY: Final = "message_key"
 _GROUP: Final = "group_id"
-_SIGNATURE: Final = "signature"
 _UNTIL: Final = "recorded_until"
 _IS_LATE: Final = "is_late"
 _LIMITS_EXCEEDED: Final = "limits_exceeded"
@@ -211,38 +209,17 @@ def _message_key() -> Column:
     return F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_KEY)
 
 
-def _signature(plan_id: Column) -> Column:
-    """Hash all hops of a message or of a path. A message has the same hash as its path."""
-    hop = hop_hash(plan_id)
-    # XOR does not depend on the order of the hops. Equal hops cancel out, so their number is hashed
-    # too.
-    return F.xxhash64(F.bit_xor(hop), F.count(HOP)).alias(_SIGNATURE)
-
-
 def _messages_on_paths(lake: Lake, times: TimeRanges, paths: pa.Table) -> DataFrame:
-    """Return the messages of some put times, each with the ID of its path.
+    """Return the messages of some put times that are on one of `paths`, with its ID.
 
-    The path is found by its signature, which is much cheaper than `message_paths`. A message is
-    left out if several paths have its signature.
+    Identical puts are left out, because nothing shows which of them a record describes.
     """
-    # Calculate the signature, a hash of all its hops, for each path that has messages in these
-    # times.
-    used = lake.read_times(OUTCOMES.name, times).select(PATH_ID).distinct()
-    steps = used.join(frame_from_arrow(lake.spark, paths).distinct(), PATH_ID)
-    signatures = steps.groupBy(PATH_ID).agg(_signature(F.col(c.PLAN_ID)))
-    by_signature = signatures.groupBy(_SIGNATURE).agg(
-        F.min(PATH_ID).alias(PATH_ID), F.count(PATH_ID).alias("paths")
-    )
-    unambiguous = by_signature.where(F.col("paths") == 1)
-
-    # Calculate it for each message too. For a put that was routed by class, such as AMQ.*, `paths`
-    # has the class's plan. Hops without a first plan are left out.
-    is_first_hop = F.col(HOP) == 1
-    first_names = (F.max(F.when(is_first_hop, F.col(name))).alias(name) for name in FIRST_NAMES)
-    signature = _signature(F.coalesce(CLASS_ID, c.PLAN_ID))
-    hops = lake.read_times(HOPS.name, times).dropna(subset=[FIRST_PLAN_ID])
-    messages = hops.groupBy(*MESSAGE_KEY, c.SNAPSHOT_ID).agg(signature, *first_names)
-    messages = unambiguous.join(messages, _SIGNATURE)
+    puts = lake.read_times(OUTCOMES.name, times).where(F.col(c.COPY_NUMBER) == 0)
+    puts = puts.withColumn(FIRST_PLAN_ID, F.col(c.PLAN_ID))
+    cells = (F.max(name).alias(name) for name in (PATH_ID, *FIRST_NAMES))
+    messages = puts.groupBy(*MESSAGE_KEY, c.SNAPSHOT_ID).agg(*cells, F.count("*").alias("puts"))
+    known = frame_from_arrow(lake.spark, pa.table({PATH_ID: paths[PATH_ID].unique()}))
+    messages = known.join(messages.where("puts = 1").drop("puts"), PATH_ID)
     return messages.select("*", _message_key(), put_key().alias(PUT_KEY))
 
 
@@ -281,7 +258,7 @@ def _predicted_messages(
     messages = messages.withColumns(
         {PREDICTED_PATH_ID: predicted, _UNTIL: until, _IS_LATE: is_late}
     )
-    return messages.drop(HELD_PATH_ID, _SIGNATURE, PUT_KEY)
+    return messages.drop(HELD_PATH_ID, PUT_KEY)
 
 
 def _read_groups(lake: Lake, messages: DataFrame, paths: pa.Table) -> list[Group]:

@@ -42,7 +42,7 @@ from clwl_spark.rows import Row
 from clwl_spark.snapshots.table_source import MemoryTables, select_rows
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow, with_plain_strings
 from clwl_spark.spark.materialize import checkpoint
-from clwl_spark.tables import HOP_ENDINGS, HOPS, MESSAGES, PATHS
+from clwl_spark.tables import HOP_ENDINGS, MESSAGES, OUTCOMES, PATHS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_PATH_ID, HELD_PATHS
 from clwl_spark.tables.counts import COUNTS, PATH_ID, TOTALS, WEIGHT
@@ -224,7 +224,7 @@ class Side:
     def _plan_release(self) -> PlannedRelease | None:
         """Plan how the waiting messages are released; None if no message can wait.
 
-        It also fills the in-memory table `hops` for the snapshots concerned, which the release
+        It also fills the in-memory table `outcomes` for the snapshots concerned, which the release
         reads.
         """
         lake = self._lake
@@ -238,12 +238,12 @@ class Side:
             return None
 
         snapshots = planned.touched[c.SNAPSHOT_ID].unique().to_pylist()
-        reader = ResultReader(self._legs, has_hops=True)
+        reader = ResultReader(self._legs)
         schema = with_plain_strings(self._lake.spark, reader.grouped_schema)
-        groups = self._blocks.mapInArrow(partial(_hops_under, reader, snapshots), schema)
+        groups = self._blocks.mapInArrow(partial(_outcomes_under, reader, snapshots), schema)
         groups = checkpoint(groups.select(*schema.names), on_disk=True)
-        hops = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
-        self._memory.tables[HOPS.name] = hops.select(*HOPS.names)
+        outcomes = groups.select("*", F.inline(GROUP), F.lit(_RUN_ID).alias(c.RUN_ID))
+        self._memory.tables[OUTCOMES.name] = outcomes.select(*OUTCOMES.names)
 
         # `lasted_until` is the time up to which each outage is certain. Replace the plan's values
         # with what the change or the real lake proves.
@@ -285,7 +285,7 @@ class Side:
 
 
 def _after_waits(counts: DataFrame, held: DataFrame) -> DataFrame:
-    """Move a replay's held messages in its counts. It has no outcomes that could be counted."""
+    """Move a replay's held messages in its counts. Most of its outcomes are never built."""
     names = [PATH_ID, c.PUT_TIME, *TOTALS]
     left = held.withColumn(WEIGHT, -F.col(WEIGHT)).select(*names)
     remaining = sum_counts(counts.select(*names).union(left), PATH_ID, c.PUT_TIME)
@@ -293,9 +293,9 @@ def _after_waits(counts: DataFrame, held: DataFrame) -> DataFrame:
     return remaining.where(F.col(WEIGHT) > 0).union(moved)
 
 
-def _hops_under(
+def _outcomes_under(
     reader: ResultReader, snapshots: Sequence[str], blocks: Iterable[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Yield only the grouped hops of some snapshots, since most of a day has no outage."""
+    """Yield only the grouped outcomes of some snapshots, since most of a day has no outage."""
     for groups in reader.grouped(blocks):
         yield groups.filter(pc.is_in(groups[c.SNAPSHOT_ID], pa.array(snapshots)))
