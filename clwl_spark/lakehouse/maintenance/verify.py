@@ -802,18 +802,17 @@ _STORED_ID: Final = "stored_id"
 
 def broken_paths(lake: Lake) -> Iterator[tuple[str, str, int]]:
     """Yield (queue manager, problem, row count) for the outcomes and paths that do not match."""
-    outcomes = lake.read_or_empty(OUTCOMES.name).dropna(subset=[c.PATH_ID])
+    is_current = F.unix_micros(c.PUT_TIME) >= _current_rules_from(lake)
+    outcomes = lake.read_or_empty(OUTCOMES.name).where(is_current & F.isnotnull(c.PATH_ID))
     paths = lake.read_or_empty(PATHS.name)
     # A path's ID is the hash of its rows, so a row that is changed, lost or repeated shows.
     used = paths.join(outcomes.select(c.PATH_ID).distinct(), c.PATH_ID)
     hashed = with_path_ids(used.withColumnRenamed(c.PATH_ID, _STORED_ID), _STORED_ID)
-    is_current = F.unix_micros(c.PUT_TIME) >= _current_rules_from(lake)
-    hops = lake.read_or_empty(HOPS.name).where(is_current)
-    first_hops = hops.where(F.col(hop_columns.HOP) == 1)
+    first_hops = lake.read_or_empty(HOPS.name).where(is_current & (F.col(hop_columns.HOP) == 1))
     # An ending can have several rows. A path repeats the FINAL columns of the first, the worst.
     endings = lake.read_or_empty(HOP_ENDINGS.name).where(F.col(hop_columns.ORDINAL) == 0)
     ending = [hop_columns.ENDING_ID, *hop_columns.FINAL]
-    ended = hops.dropna(subset=[hop_columns.DISPOSITION]).select(c.QMGR, *ending).distinct()
+    ended = used.dropna(subset=[hop_columns.DISPOSITION]).select(c.QMGR, *ending).distinct()
     problems = {
         "outcomes whose path is missing": outcomes.join(paths, c.PATH_ID, "left_anti"),
         "rows of paths that were changed": hashed.where(F.col(c.PATH_ID) != F.col(_STORED_ID)),

@@ -19,7 +19,7 @@ from clwl_spark.lakehouse.views.definitions import (
     required_tables,
     required_views,
 )
-from clwl_spark.lakehouse.views.shown import SHOWN_TABLES
+from clwl_spark.lakehouse.views.shown import SHOWN_HOPS, SHOWN_TABLES
 from clwl_spark.mq.algorithm.rules import ORDER
 from clwl_spark.mq.vocabulary import REASON_TEXTS, Algorithm
 from clwl_spark.tables import TABLES
@@ -125,7 +125,7 @@ def test_no_view_has_the_name_of_a_table():
 def test_a_view_has_the_columns_that_its_header_describes(empty, name):
     described = empty.table(name)
     assert described.columns == list(all_views()[name].columns)
-    of_tables = {"BLOB", "BIGINT[]"} if name in SHOWN_TABLES else set()
+    of_tables = {"BLOB", "BIGINT[]"} if name in (*SHOWN_TABLES, SHOWN_HOPS) else set()
     assert {str(x) for x in described.types} <= TYPES | of_tables
 
 

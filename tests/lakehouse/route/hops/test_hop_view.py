@@ -133,7 +133,8 @@ def test_the_join_in_the_changelog_gives_the_hops_without_clwl(routed):
 
 
 def test_lost_paths_are_reported_and_a_restatement_restores_them(copy):
-    DeltaTable(copy.tables.path("paths")).delete("first_object_name = 'IN'")
+    (put,) = copy.tables.rows("outcomes", "put_seq", [7])
+    DeltaTable(copy.tables.path("paths")).delete(f"path_id = {put['path_id']}")
     problems = {difference["what"] for difference in copy.verify_state().to_json()["differences"]}
     assert "outcomes whose path is missing" in problems
     assert copy.validate(outcomes=True).to_json()["arrivals"]["unknown"]
