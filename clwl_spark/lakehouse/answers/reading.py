@@ -4,7 +4,7 @@ Whole days come from the tables. A part of a day is derived from the published c
 functions, and so is all of a lake that publishes nothing, such as one in memory.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import date
 from typing import Final
@@ -26,12 +26,13 @@ from clwl_spark.lakehouse.answers.record import PublishedDays, unpublished_times
 from clwl_spark.lakehouse.answers.stretches import Stretches, stretches_before
 from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
 from clwl_spark.lakehouse.counts.counting import Counted, in_time_order
+from clwl_spark.lakehouse.counts.reading import with_rows_added
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, END, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.uncounted import uncounted_times
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.rows import Row
-from clwl_spark.spark.frames import collect_rows, frame_from_arrow, is_known_empty
+from clwl_spark.spark.frames import collect_rows
 from clwl_spark.tables import PATHS, Table
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import FIRST_PUT, PATH_ID, PUT_DATE, WEIGHT
@@ -82,12 +83,12 @@ def period_frames(
                 new_paths |= {row[PATH_ID]: row for row in final.new_paths.to_pylist()}
 
     frames = {
-        table.name: _with_rows(_stored_rows(lake, table, stored_times), derived[table])
+        table.name: with_rows_added(_stored_rows(lake, table, stored_times), derived[table])
         for table in tables
     }
     if new_paths:
         added = pa.Table.from_pylist(list(new_paths.values()), PATHS.arrow(PATHS.names))
-        frames[PATHS.name] = _with_rows(lake.read_or_empty(PATHS.name), [added])
+        frames[PATHS.name] = with_rows_added(lake.read_or_empty(PATHS.name), [added])
     return frames
 
 
@@ -174,11 +175,3 @@ def _stored_rows(lake: Lake, table: Table, times: TimeRanges) -> DataFrame:
         is_to_end = F.col(PUT_DATE) < day_of(end, zone) if end < END else F.lit(True)
         is_selected |= is_from_start & is_to_end
     return lake.read_or_empty(table.name).where(is_selected)
-
-
-def _with_rows(stored: DataFrame, derived: Sequence[pa.Table]) -> DataFrame:
-    if not any(rows.num_rows for rows in derived):
-        return stored
-    added = frame_from_arrow(stored.sparkSession, pa.concat_tables(derived))
-    # Sail fails on some unions with no rows.
-    return added if is_known_empty(stored) else stored.select(*added.columns).union(added)

@@ -19,8 +19,8 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.counts.recount import put_key, single_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import current_versions
-from clwl_spark.lakehouse.store.sizing import sized_for
-from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.sizing import are_few, sized_for
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.store.uncounted import COUNTED_TABLES
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.text.lists import among, other_than
@@ -28,6 +28,7 @@ from clwl_spark.mq.vocabulary import ObjectType
 from clwl_spark.routing.arrow_rows import columns_of, factorize_rows
 from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.rows import Row, group_by, pick
+from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import is_known_empty, to_arrow
 from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.tables import OUTCOMES, PATHS, ROUTE_PLANS
@@ -94,7 +95,7 @@ def count_messages(lake: Lake, times: TimeRanges, condition: Column | None = Non
 
 def _count(lake: Lake, times: TimeRanges, condition: Column | None) -> Counted:
     outcomes = lake.read_times(OUTCOMES.name, times)
-    if times == NEVER or is_known_empty(outcomes):
+    if not times or is_known_empty(outcomes):
         return Counted(_SCHEMA.empty_table(), _PATH_SCHEMA.empty_table())
     # A put without a time is rejected, so only another program can have routed one.
     outcomes = outcomes.dropna(subset=[c.PUT_TIME])
@@ -127,9 +128,10 @@ def _with_changes(lake: Lake, outcomes: DataFrame, times: TimeRanges) -> DataFra
     types = {HELD_PATH_ID: "bigint", PREDICTED_PATH_ID: "bigint", EVIDENCE: "string"}
     nulls = {name: F.lit(None).cast(kind) for name, kind in types.items()}
     key = F.xxhash64(put_key(), FIRST_PLAN_ID, c.RUN_ID).alias(_MESSAGE)
+    tables = [table for table in (HELD_MESSAGES, RECORDED_RESULTS) if lake.count(table.name)]
     parts = []
-    for table in (HELD_MESSAGES, RECORDED_RESULTS):
-        rows = lake.read_times(table.name, times if lake.count(table.name) else NEVER)
+    for table in tables:
+        rows = lake.read_times(table.name, times)
         if not is_known_empty(rows):
             absent = {name: nulls[name] for name in other_than(types, *table.names)}
             parts.append(rows.withColumns(absent).select(key, *types))
@@ -139,6 +141,8 @@ def _with_changes(lake: Lake, outcomes: DataFrame, times: TimeRanges) -> DataFra
     # Each message gets at most one row, so that the join cannot count any twice.
     by_message = reduce(DataFrame.union, parts).groupBy(_MESSAGE)
     changes = by_message.agg(*(F.max(name).alias(name) for name in types))
+    if are_few(lake, tables, times):  # Otherwise Spark would shuffle all outcomes.
+        changes = broadcast(changes)
     keyed = outcomes.withColumn(_MESSAGE, F.xxhash64(put_key(), c.PLAN_ID, c.RUN_ID))
     return changes.join(keyed, _MESSAGE, "right")
 

@@ -96,19 +96,21 @@ def current_counts(lake: Lake) -> CurrentCounts:
     """Return the counts of a lake's period. Those that are missing or outdated are counted now."""
     stored, missing = stored_counts(lake, uncounted_times(lake))
     counted = count_messages(lake, missing)
-    counts = with_rows_added(stored, counted.counts)
-    return CurrentCounts(counts, with_rows_added(paths_of(lake, counts), counted.new_paths))
+    counts = with_rows_added(stored, [counted.counts])
+    paths = with_rows_added(paths_of(lake, counts), [counted.new_paths])
+    # Readers filter these rows and add further unions, which Sail's optimizer cannot combine.
+    if counted.counts.num_rows and not is_known_empty(stored):
+        counts = checkpoint(counts)
+    return CurrentCounts(counts, checkpoint(paths) if counted.new_paths.num_rows else paths)
 
 
-def with_rows_added(stored: DataFrame, rows: pa.Table) -> DataFrame:
+def with_rows_added(stored: DataFrame, added: Sequence[pa.Table]) -> DataFrame:
     """Return a table's stored rows together with some that it lacks."""
-    if not rows.num_rows:
+    if not any(rows.num_rows for rows in added):
         return stored
-    added = frame_from_arrow(stored.sparkSession, rows)
-    # Sail fails on some unions with no rows, and cannot combine those that readers add to this one.
-    return (
-        added if is_known_empty(stored) else checkpoint(stored.select(*added.columns).union(added))
-    )
+    frame = frame_from_arrow(stored.sparkSession, pa.concat_tables(added))
+    # Sail fails on some unions with no rows.
+    return frame if is_known_empty(stored) else stored.select(*frame.columns).union(frame)
 
 
 def paths_of(lake: Lake, counts: DataFrame) -> DataFrame:

@@ -37,6 +37,13 @@ def sized_for(
     return tuned_for(lake.spark, row_count)
 
 
+def are_few(lake: Lake, tables: Iterable[Table], times: TimeRanges) -> bool:
+    """Return whether some tables have so few rows in `times` that Spark can broadcast them."""
+    if lake.is_embedded or lake.memory is not None:
+        return False
+    return sum(_estimate_rows(lake, table.name, times) for table in tables) <= ONE_JOB_ROWS
+
+
 def sized_for_counts(lake: Lake, *others: Table) -> AbstractContextManager[None]:
     """Tune Spark for queries on the counts of a lake's period, and on some other tables."""
     if lake.is_embedded:

@@ -45,6 +45,7 @@ from clwl_spark.tables import (
 )
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import HELD_MESSAGES
+from clwl_spark.tables.published import TRAFFIC
 from clwl_spark.tables.timestamps import (
     SECOND,
     format_micros,
@@ -124,7 +125,10 @@ def lake_contents(context: Context) -> LakeContents:
     lake = context.source
     states = table_states(
         lake,
-        [table.name for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HELD_MESSAGES)],
+        [
+            table.name
+            for table in (SNAPSHOTS, GATE_RESULTS, MESSAGES, OUTCOMES, HELD_MESSAGES, TRAFFIC)
+        ],
     )
     ordered = _cached_snapshot_catalog(context).ordered if lake.exists(SNAPSHOTS.name) else []
     # Report the latest snapshots to the request's handler if they failed validation. It adds a

@@ -55,7 +55,7 @@ def test_a_noted_append_is_not_searched_for_but_a_later_one_is(spark, tmp_path):
         mark = Mark(current_versions(lake, [MESSAGES]), NEVER)
         append(lake, MESSAGES, qmgr="A", put_seq=1, put_time=noon(5))
         (new,) = current_versions(lake, [MESSAGES]).values()
-        note_append(lake, "messages", mark.versions["messages"], new, pa.chunked_array([[noon(5)]]))
+        note_append(lake, "messages", mark.versions["messages"], new, period(5, 5))
 
         with counting_jobs(spark) as jobs:
             assert mark.outdated(lake) == period(5, 5)
