@@ -252,6 +252,14 @@ def asked_of(name, **rows):
     return rows_of(with_views(duck(given)), all_questions()[name].sql)
 
 
+def counted(hops):
+    """The paths and counts of messages that each have one of these hops, by default the first."""
+    paths = [{"hop": 1, "snapshot_id": "S1", **hop, "path_id": n} for n, hop in enumerate(hops)]
+    one = {"put_time": NOON, "messages": 1}
+    counts = [{**one, "path_id": n, "routed_path_id": n} for n in range(len(hops))]
+    return {"paths": paths, "final_counts": counts}
+
+
 def test_late_messages_of_one_key_are_in_the_order_of_their_puts():
     times = [NOON + timedelta(seconds=x) for x in range(3)]
     late = [{"qmgr": "A", "put_seq": 1, "put_time": x, "out_of_order": True} for x in times]
@@ -266,7 +274,7 @@ def test_puts_that_fail_make_no_choice_and_hide_no_binding():
     rows = {
         "route_plans": [{**put, "reason": 0}],
         "route_candidates": [{**route, "dest_qmgr": x, "channel": f"TO.{x}"} for x in "BC"],
-        "outcomes": routed + [{**put, "plan_id": 2, "reason": 2051, "bound": False}] * 90,
+        **counted(routed + [{**put, "plan_id": 2, "reason": 2051, "bound": False}] * 90),
     }
     assert [x["messages_per_choice"] for x in asked_of("pinned", **rows)] == [5]
     assert {x["bound_share"] for x in asked_of("unbalanced", **rows)} == {0.8}
@@ -279,7 +287,7 @@ def test_what_is_bound_counts_in_the_balance_also_where_no_route_is_left():
         "unbalanced",
         route_plans=[{**put, "plan_id": 1}, {**put, "plan_id": 2, "reason": 2268}],
         route_candidates=[{"plan_id": 1, "choice": 0, "dest_qmgr": x} for x in "BC"],
-        outcomes=[*chosen, *[{**chosen[0], "plan_id": 2, "bound": True}] * 2],
+        **counted([*chosen, *[{**chosen[0], "plan_id": 2, "bound": True}] * 2]),
     )
     told = [(x["dest_qmgr"], x["messages"], x["share"], x["ideal_share"]) for x in found]
     assert told == [("B", 3, 0.75, 0.5), ("C", 1, 0.25, 0.5)]
@@ -307,5 +315,5 @@ def test_a_queue_that_a_later_hop_comes_to_is_used():
         {**hop, "object_name": "SHUT", "reason": 2051},
         {**hop, "object_name": "news", "object_type": "TOPIC"},
     ]
-    found = asked_of("unused-queues", snapshots=heads, queues=queues, hops=hops)
+    found = asked_of("unused-queues", snapshots=heads, queues=queues, **counted(hops))
     assert [x["queue"] for x in found] == ["SHUT", "news"]
