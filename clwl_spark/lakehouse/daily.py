@@ -44,6 +44,7 @@ from clwl_spark.lakehouse.runs.journal import Changes, record_reported, unreport
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.summary.model import Account
 from clwl_spark.lakehouse.summary.tolerance import read_tolerance
+from clwl_spark.lakehouse.validate.kept_findings import release_held_failures
 from clwl_spark.lakehouse.validate.new_warnings import find_new_warnings
 from clwl_spark.routing.choice.message_exit import load_message_exit
 from clwl_spark.rules.exit import load_exit
@@ -141,7 +142,7 @@ def _update_results(context: Context, settings: JobSettings, result: DailyResult
         store_schedule(current, feed.feed if feed else "")
         routed, with_new_puts = route_new_puts(current, settings.hops, settings.accept)
     with _step(context, "restate") as current:
-        restated = restate_and_compact(current, with_new_puts)
+        restated = restate_and_compact(current, with_new_puts, settings.gates)
     return replace(result, route=routed, restate=restated)
 
 
@@ -184,10 +185,10 @@ def _check_results(context: Context, settings: JobSettings, result: DailyResult)
             gates = validate_job_outcomes(current, settings, result.load)
         result = replace(result, validate_outcomes=gates)
     with _step(context, "publish") as current:
-        publish_job(
+        published = publish_job(
             current, settings.gates, result, judged=judged, changes=changes, summary=summary
         )
-        result = with_verdict(current, result, summary, judged, is_quiet=bool(is_quiet))
+        result = with_verdict(current, result, published, judged, is_quiet=bool(is_quiet))
     with _step(checked, "report") as current:
         page = write_daily_report(current, settings.report, result, is_whole_lake=is_whole_lake)
     return replace(result, report=page)
@@ -225,6 +226,7 @@ def mark_reported(context: Context, result: DailyResult) -> None:
     if result.intent_changes:
         mark_intent_reported(context.lake)
     mark_breaches_reported(context.lake, result.period_verdict.findings)
+    release_held_failures(context.lake)
     if result.changes:
         record_reported(context.lake, result.changes, result.puts.open_causes)
 

@@ -99,6 +99,10 @@ GATE_FINDINGS: Final = Table(
         text("suite", "Suite that contains the gate"),
         text("gate", "Gate ID"),
         text(c.SNAPSHOT_ID, "The snapshot that has failed; blank for outcomes and for a warning"),
+        Column("checked_since", "timestamp", "Start of the puts that the gate was run on"),
+        Column("checked_until", "timestamp", "Their end, exclusive; null = no limit"),
+        text("checked_feed", "The only feed among those puts; null = there may be several"),
+        boolean("is_held", "True until the job that found it has published its verdict"),
         *FINDINGS.without_columns(PUT_DATE),
     ),
 )
@@ -107,10 +111,10 @@ VERDICT_MARKS: Final = Table(
     "verdict_marks",
     "One row per fact on how far findings and verdicts are up to date",
     (
-        text(c.KIND, "DUE, UNCHECKED, CHECKED_BATCH, PUBLISHED_BATCH, RECORDS or DIGEST"),
+        text(c.KIND, "DUE, UNCHECKED, SUITE, CHECKED_BATCH, PUBLISHED_BATCH, RECORDS or DIGEST"),
         Column("since", "timestamp", "Start of some put times; null = no limit"),
         Column("until", "timestamp", "Their end, exclusive; null = no limit"),
-        text("value", "A batch of runs, or a date with the hash of its published rows"),
+        text("value", "A batch of runs, a feed with a suite, or a date with the hash of its rows"),
         Column(c.LOADED_AT, "timestamp", "If RECORDS: the last published change of MQ's records"),
     ),
 )

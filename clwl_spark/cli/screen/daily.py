@@ -18,7 +18,7 @@ from clwl_spark.lakehouse.restate.restate import Restatement
 from clwl_spark.lakehouse.stored_snapshots.capture_log import CaptureState, QmgrCapture
 from clwl_spark.lakehouse.validate.new_warnings import NewWarning
 from clwl_spark.lakehouse.validate.results import GateVerdict, Severity, ValidationReport, row_text
-from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
+from clwl_spark.lakehouse.verdicts.model import OUTDATED_GATES, PeriodVerdict
 from clwl_spark.mq.text.lists import among, join_names
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.routing.paths.model import StoredCause
@@ -135,7 +135,8 @@ def earlier_gate_lines(
     failed = {gate.gate for report in reports for gate in report.results if gate.found.failing}
     failed |= {gate.gate for report in reports for gate in report.broken}
     gates = (each for each in verdict.findings if each.kind == FindingKind.GATE)
-    names = {gate.subject for gate in gates if gate.verdict != Verdict.OK} - failed
+    names = {gate.subject for gate in gates if gate.verdict != Verdict.OK}
+    names -= {*failed, OUTDATED_GATES}
     if names:
         yield (
             f"In an earlier validation, these puts did not pass {join_names(names)}. That stays "

@@ -4,8 +4,10 @@ Both follow from `runs`, so a killed command cannot forget them. A mark has the 
 dealt with, and the other times that are left.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 import pyarrow as pa
@@ -15,7 +17,7 @@ from clwl_spark.lakehouse.runs.runs import finished_runs
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
-from clwl_spark.rows import Row
+from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import LOADS, OBSERVED_ROUTES, VERDICT_MARKS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.loading import FIRST_RECORD, LAST_RECORD, UNLOADED_AT
@@ -24,6 +26,7 @@ from clwl_spark.time_options import TimeSpan
 
 _DUE: Final = "DUE"
 _UNCHECKED: Final = "UNCHECKED"
+_SUITE: Final = "SUITE"
 _PUBLISHED_BATCH: Final = "PUBLISHED_BATCH"
 _CHECKED_BATCH: Final = "CHECKED_BATCH"
 _RECORDS: Final = "RECORDS"
@@ -44,6 +47,11 @@ class Outstanding(NamedTuple):
     times: TimeRanges
     batch: int
     records_at: datetime | None = None
+
+
+class FeedSuite(NamedTuple):
+    feed: str
+    suite: str
 
 
 def mark_due(lake: Lake, times: TimeRanges) -> None:
@@ -112,14 +120,35 @@ def mark_checked(lake: Lake, unchecked: Outstanding, times: TimeRanges) -> None:
 
 def expect_checks(lake: Lake) -> None:
     """Let all later results count as unchecked until the gates have run on them."""
-    if _read_batch(lake, _CHECKED_BATCH) is None:
+    if not expects_checks(lake):
         mark_checked(lake, read_unchecked(lake), NEVER)
+
+
+def expects_checks(lake: Lake) -> bool:
+    return _read_batch(lake, _CHECKED_BATCH) is not None
 
 
 def mark_unchecked(lake: Lake, times: TimeRanges) -> None:
     """Note that the results of some times have changed without a run."""
-    if times and _read_batch(lake, _CHECKED_BATCH) is not None:
+    if times and expects_checks(lake):
         _write_times(lake, _UNCHECKED, _read_times(lake, _UNCHECKED) | times)
+
+
+def read_suite_times(lake: Lake) -> dict[FeedSuite, TimeRanges]:
+    """Return the put times of each feed on which a suite of the user's has ever run."""
+    return {
+        FeedSuite(*json.loads(name)): _times_of_rows(rows)
+        for name, rows in group_by(_rows(lake, _SUITE), itemgetter(_VALUE)).items()
+    }
+
+
+def write_suite_times(lake: Lake, times: Mapping[FeedSuite, TimeRanges]) -> None:
+    rows = [
+        {_VALUE: json.dumps(name), "since": span.since, "until": span.until}
+        for name in sorted(times)
+        for span in times[name].spans()
+    ]
+    _write(lake, _SUITE, rows)
 
 
 def put_times_of(runs: Iterable[Row]) -> TimeRanges:
@@ -147,7 +176,11 @@ def _read_batch(lake: Lake, kind: str) -> int | None:
 
 
 def _read_times(lake: Lake, kind: str) -> TimeRanges:
-    return times_of_spans(TimeSpan(row["since"], row["until"]) for row in _rows(lake, kind))
+    return _times_of_rows(_rows(lake, kind))
+
+
+def _times_of_rows(rows: Iterable[Row]) -> TimeRanges:
+    return times_of_spans(TimeSpan(row["since"], row["until"]) for row in rows)
 
 
 def _write_times(lake: Lake, kind: str, times: TimeRanges) -> None:

@@ -123,9 +123,10 @@ def choose_puts(lake: Lake, changes: Changes, given: TimeRanges = NEVER) -> Judg
     own_times = _times_of_new_puts(lake, changes) | given | (feed.times if feed else NEVER)
     if not own_times:
         # The job has only corrected the lake, so all that it may have changed is its own.
+        # With whole days, its figures are those of their published verdicts.
         if changes.changed_since is None:
             return JudgedPuts(NEVER)
-        times = TimeRanges.during(changes.span)
+        times = TimeRanges.during(TimeSpan(_first_day(lake, changes)))
         return JudgedPuts(times, problems=count_problems(lake, changes))
 
     judged_before = _deliveries_of_other_jobs(changes, feed, own_times)

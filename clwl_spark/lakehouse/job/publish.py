@@ -14,13 +14,13 @@ from clwl_spark.lakehouse.findings.feed_days import (
     span_of_day,
     times_of_spans,
 )
-from clwl_spark.lakehouse.findings.gates import read_gate_findings
+from clwl_spark.lakehouse.findings.gates import CheckedPuts, read_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.findings.unreported import others_than, unreported_breaches
 from clwl_spark.lakehouse.job.judged_puts import JudgedPuts
 from clwl_spark.lakehouse.job.result import DailyResult
 from clwl_spark.lakehouse.job.summary import Summary
-from clwl_spark.lakehouse.job.validate import GateRequest, check_assertions_again
+from clwl_spark.lakehouse.job.validate import GateRequest, check_assertions_again, check_gates_again
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.runs.journal import Changes
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
@@ -28,13 +28,16 @@ from clwl_spark.lakehouse.summary.doubt import NOTHING_ROUTED, Doubt, DoubtKind
 from clwl_spark.lakehouse.summary.failures import FailureStatus
 from clwl_spark.lakehouse.summary.tolerance import read_tolerance
 from clwl_spark.lakehouse.validate.kept_findings import findings_of, keep_snapshot_findings
-from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, Severity
-from clwl_spark.lakehouse.validate.suites import load_gates
+from clwl_spark.lakehouse.validate.outdated_suites import outdate_suites
+from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, Severity, ValidationReport
 from clwl_spark.lakehouse.verdicts.doubts import finding_of_doubt
 from clwl_spark.lakehouse.verdicts.messages import QUIET_PERIOD
-from clwl_spark.lakehouse.verdicts.model import PeriodVerdict
+from clwl_spark.lakehouse.verdicts.model import OUTDATED_GATES, MessageCounts, PeriodVerdict
+from clwl_spark.lakehouse.verdicts.published import read_published
 from clwl_spark.lakehouse.verdicts.publishing import JobFindings, publish_verdicts
+from clwl_spark.lakehouse.verdicts.standing import is_derived
 from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.tables.gates import ASSERTION_SUITE
 from clwl_spark.time_options import TimeSpan
 
@@ -49,8 +52,12 @@ def publish_job(
     judged: JudgedPuts,
     changes: Changes,
     summary: Summary,
-) -> None:
-    """Publish the days of the job's puts, and the others whose findings have changed."""
+) -> PeriodVerdict:
+    """Publish the days of the job's puts, and the others whose findings have changed.
+
+    Returns:
+        The counts of the job's messages and the findings about them, without doubts and gates.
+    """
     lake = context.lake
     period = summary.account.period
     own = NEVER
@@ -62,50 +69,101 @@ def publish_job(
     keep_snapshot_findings(
         lake, result.validate, has_all_assertions=True, job=own, ingested=ingested
     )
+    delivery = FeedPeriod.of_load(changes.delivery)
+    feed = delivery.feed if delivery else None
     if result.validate_outcomes and not judged.omits_changes:
-        changed = marks.put_times_of(changes.runs)
-        if changes.changed_since:  # The end of an outage changes an earlier day without a run.
-            changed |= in_whole_days(TimeRanges.during(changes.span), context.zone)
-        _check_other_days(context, gates, changed)
+        _check_other_days(context, gates, result.validate_outcomes, changes, feed)
 
     # A repeated job routes nothing, but it can have other options.
     moments = (TimeSpan.including(change.at, change.at) for change in result.choice_changes)
-    delivery = FeedPeriod.of_load(changes.delivery)
     marks.mark_due(lake, own | times_of_spans(moments) | (delivery.times if delivery else NEVER))
     found = None
-    if judged.times and judged.left_out is None:
+    if judged.times:
         doubts = map(finding_of_doubt, summary.period_doubts)
         found = summary.found._replace(findings=[*summary.found.findings, *doubts])
-    feed = delivery.feed if delivery else None
-    publish_verdicts(context, JobFindings(feed, judged.span, found, result.choice_changes))
+    days = None if judged.left_out is None else read_feed_days(judged.select(context).lake)
+    job = JobFindings(feed, judged.span, found, days, result.choice_changes)
+    publish_verdicts(context, job)
+
+    new = {each.fault.key for each in summary.failures if each.status == FailureStatus.NEW}
+    verdict = PeriodVerdict(summary.found.counts, summary.found.findings, new_keys=new)
+    return _as_published(context.during(judged.span), verdict, days) if own else verdict
 
 
-def _check_other_days(context: Context, gates: GateRequest, changed: TimeRanges) -> None:
+def _as_published(
+    period: Context, verdict: PeriodVerdict, days: Sequence[FeedDay] | None
+) -> PeriodVerdict:
+    """Read a job's counts and findings from the tables, unless it has only a part of some day.
+
+    `days` are the job's puts; None = all of the period.
+    """
+    lake = period.lake
+    own = {(day.put_date, day.feed) for day in days or ()}
+    counts = MessageCounts()
+    findings: list[PeriodFinding] = []
+    for day, stored in read_published(lake).days.items():
+        for row in stored.verdicts:
+            is_within = row.puts_span is not None and row.puts_span.overlaps(lake.span)
+            if is_within and (days is None or (day, row.feed) in own):
+                counts += row.counts
+                findings += (each for each in stored.findings if each.feed == row.feed)
+    # A run that has not finished holds up the publication.
+    is_due = marks.read_due(lake).times & TimeRanges.during(lake.span)
+    if is_due or counts.messages != verdict.counts.messages:
+        return verdict
+    # The job knows which doubts are its own to report.
+    findings = [each for each in findings if is_derived(each) and not _is_open_doubt(each)]
+    return replace(verdict, counts=counts, findings=findings)
+
+
+def _is_open_doubt(finding: PeriodFinding) -> bool:
+    return finding.kind == FindingKind.DOUBT and finding.verdict != Verdict.OK
+
+
+def _check_other_days(
+    context: Context,
+    gates: GateRequest,
+    report: ValidationReport,
+    changes: Changes,
+    feed: str | None,
+) -> None:
     """Check the other days whose results have changed, as by the correction of an earlier one.
 
     The job has compared how their messages end, but a share or a load can have changed too. The
-    user's own gates on outcomes are too costly to repeat, so with those, the days stay unchecked.
+    user's own gates are too costly to repeat for all days that were routed again, so their results
+    on those days become outdated.
     """
     lake = context.lake
+    routed = marks.put_times_of(changes.runs)
+    changed = routed
+    if changes.changed_since:  # The end of an outage changes an earlier day without a run.
+        changed |= in_whole_days(TimeRanges.during(changes.span), context.zone)
     unchecked = marks.read_unchecked(lake)
     times = unchecked.times & changed
     if not times:
         return
-    suites = gates.project.suites
-    table = gates.suite_table
-    own_gates = load_gates(GateScope.OUTCOMES, suites, table, is_daily=True, runs_assertions=True)
+    days = read_feed_days(lake, times)
     # A share must also hold over a whole period, so a longer one would dilute a bad day.
-    for day in sorted({puts.put_date for puts in read_feed_days(lake, times)}):
-        if not check_assertions_again(context.during(span_of_day(day, context.zone)), gates):
+    spans = [span_of_day(day, context.zone) for day in sorted({day.put_date for day in days})]
+    for span in spans:
+        if not check_assertions_again(context.during(span), gates):
             break
-    if not own_gates.user_gates:
-        marks.mark_checked(lake, unchecked, times)
+
+    own_days = [day for day in days if feed in (None, day.feed)]
+    suites = report.binding_suites
+    outdate_suites(lake, own_days, times, required=suites)
+    not_routed = in_whole_days(times & ~routed, context.zone)
+    for day in own_days if suites else ():
+        if not_routed & TimeRanges.during(day.span):
+            puts = CheckedPuts(span_of_day(day.put_date, context.zone), day.feed)
+            check_gates_again(context, gates, puts)
+    marks.mark_checked(lake, unchecked, times)
 
 
 def with_verdict(
     context: Context,
     result: DailyResult,
-    summary: Summary | None = None,
+    published: PeriodVerdict | None = None,
     judged: JudgedPuts | None = None,
     *,
     is_quiet: bool = False,
@@ -119,13 +177,9 @@ def with_verdict(
         # An error's last sentence is its remedy.
         detail, _, remedy = str(result.load_error).rpartition(". ")
         account = account.with_doubts([Doubt(DoubtKind.NOTHING_LOADED, detail, remedy)])
-    verdict = PeriodVerdict(if_empty=NOTHING_ROUTED)
+    verdict = replace(published or PeriodVerdict(), if_empty=NOTHING_ROUTED)
     findings = [*map(finding_of_doubt, account.doubts), *([QUIET_PERIOD] if is_quiet else [])]
     findings += (change.as_finding(context.zone) for change in result.choice_changes)
-    if summary:
-        new = {each.fault.key for each in summary.failures if each.status == FailureStatus.NEW}
-        verdict = replace(verdict, counts=summary.found.counts, new_keys=new)
-        findings += summary.found.findings
     findings += _findings_of_gates(context, result, judged)
     findings += _breaches_of_other_times(context, result, findings)
     return replace(result, puts=account, period_verdict=verdict.with_findings(findings))
@@ -159,13 +213,23 @@ def _findings_of_gates(
     if all(finding.verdict == Verdict.OK for finding in own):
         own += (finding for has_failed, finding in _own_findings(result) if has_failed)
     keys = {finding.key for finding in own if finding.verdict != Verdict.OK}
+    # Only another feed's own jobs have its suites, so this job does not fail for lacking them.
+    delivery = result.load.summary.feed if result.load else None
+    feed = delivery.period.feed if delivery else None
     earlier = [
         finding
         for finding in stored
         if finding.key not in keys
+        and (finding.subject != OUTDATED_GATES or finding.concerns(feed))
         and any(finding.concerns(day.feed) and finding.span.overlaps(day.span) for day in days)
     ]
-    return [*own, *earlier]
+    # The retry of a killed job fails as that would have, whichever puts the snapshot has.
+    held = [
+        each.finding
+        for each in read_gate_findings(context.lake)
+        if each.is_held and each.finding.key not in keys
+    ]
+    return [*own, *earlier, *held]
 
 
 def _breaches_of_other_times(

@@ -2,12 +2,15 @@
 
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 import structlog
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.route import prepare_routing, restate_with_new_puts
+from clwl_spark.lakehouse.job.validate import GateRequest, find_breaches
+from clwl_spark.lakehouse.publish.passes import withdraw_passes
 from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.restate.restate import Restatement, mark_late_loads, preview
 from clwl_spark.lakehouse.route.hops.coverage import kept_hop_limit
@@ -77,14 +80,17 @@ class RestateResult:
         }
 
 
-def restate_and_compact(context: Context, earlier: Restatement) -> RestateResult:
+def restate_and_compact(
+    context: Context, earlier: Restatement, gates: GateRequest
+) -> RestateResult:
     """Restate for the daily job, and leave the lake ready for the readers of its results.
 
     `earlier` is what the job has already restated with its new puts.
     """
     result = restate_lake(context)
     result = replace(result, restatement=earlier.followed_by(result.restatement))
-    publish_traffic(context.lake, context.settings.exit)
+    withdraw = partial(withdraw_passes, context, partial(find_breaches, request=gates))
+    publish_traffic(context.lake, context.settings.exit, before_writing=withdraw)
     for table in _READ_WHOLE:
         context.lake.backend.compact_small_files(table.name)
     # The views in a catalog may lack columns that this release has added.

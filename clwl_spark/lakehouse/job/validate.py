@@ -6,19 +6,24 @@ of further snapshots that were checked with it.
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
+from operator import attrgetter, itemgetter
 
 import structlog
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.derived import apply_events
+from clwl_spark.lakehouse.findings.feed_days import day_of, only_feed, read_feed_days
+from clwl_spark.lakehouse.findings.gates import CheckedPuts, StoredFinding, read_gate_findings
 from clwl_spark.lakehouse.findings.marks import mark_checked, read_unchecked
+from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.ingest.ingest import IngestSummary
 from clwl_spark.lakehouse.intent import stored_intents
 from clwl_spark.lakehouse.job.alert import alert_of_validation
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.stored import refresh_doubts
 from clwl_spark.lakehouse.validate.evaluate import require_evaluated
@@ -27,7 +32,8 @@ from clwl_spark.lakehouse.validate.kept_findings import (
     keep_outcome_findings,
     keep_snapshot_findings,
 )
-from clwl_spark.lakehouse.validate.results import GateScope, Subject, ValidationReport
+from clwl_spark.lakehouse.validate.outdated_suites import note_suites
+from clwl_spark.lakehouse.validate.results import GateScope, GateVerdict, Subject, ValidationReport
 from clwl_spark.lakehouse.validate.suite_files import assertion_files
 from clwl_spark.lakehouse.validate.suites import load_gates
 from clwl_spark.lakehouse.validate.validate import (
@@ -36,6 +42,10 @@ from clwl_spark.lakehouse.validate.validate import (
     validate_snapshot,
     validate_unchecked,
 )
+from clwl_spark.mq.text.lists import join_names
+from clwl_spark.routing.paths.verdicts import Verdict
+from clwl_spark.rows import group_by
+from clwl_spark.tables.gates import ASSERTION_SUITE
 from clwl_spark.time_options import ALL_TIME, TimeSpan
 
 
@@ -109,17 +119,7 @@ def validate(context: Context, request: GateRequest) -> ValidationReport:
 
 def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     """Run the quality gates on snapshots, outcomes or observed routes, and store the results."""
-    settings = ValidationSettings(
-        request.project.suites,
-        project=request.project,
-        least_agreement=context.settings.least_agreement,
-        suite_table=request.suite_table,
-        # The rules are loaded only if a gate needs them, and then only once.
-        rule_set=cache(context.routed_rule_set),
-        is_daily=request.is_daily,
-        # With "reject", routing in another process has to see that the snapshot is checked.
-        may_wait=request.is_daily and context.settings.unchecked_snapshots == "validate",
-    )
+    settings = _settings_of(context, request)
     context.progress("gates", 0, 1)
     period = context.during(request.span)
     if request.add_intent:
@@ -130,14 +130,17 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
             refresh_doubts(Inquiry(period))
         unchecked = read_unchecked(context.lake)
         report = validate_outcomes(period.lake, settings)
-        times = keep_outcome_findings(period.lake, report, has_all_assertions=request.is_daily)
+        kept = keep_outcome_findings(period.lake, report, has_all_assertions=request.is_daily)
+        note_suites(period.lake, report, unchecked.times)
         # A file of assertions stands in for those of the lake, which are then still to be checked.
         has_others = assertion_files(request.project.suites) and stored_intents(context.lake)
         if request.is_daily or not has_others:
-            mark_checked(context.lake, unchecked, times)
+            mark_checked(context.lake, unchecked, kept.times)
+        report = _with_diluted_failures(context, request, report, kept.diluted)
     elif request.observed:
         report = request.observed(period.lake, settings)
-        keep_outcome_findings(period.lake, report, has_all_assertions=False)
+        kept = keep_outcome_findings(period.lake, report, has_all_assertions=False)
+        report = _with_diluted_failures(context, request, report, kept.diluted)
     else:
         if request.snapshot is None or request.with_unchecked:
             report = validate_unchecked(context.lake, settings, request.snapshot)
@@ -155,17 +158,93 @@ def run_gates(context: Context, request: GateRequest) -> ValidationReport:
     return report
 
 
+def _settings_of(context: Context, request: GateRequest) -> ValidationSettings:
+    return ValidationSettings(
+        request.project.suites,
+        project=request.project,
+        least_agreement=context.settings.least_agreement,
+        suite_table=request.suite_table,
+        # The rules are loaded only if a gate needs them, and then only once.
+        rule_set=cache(context.routed_rule_set),
+        is_daily=request.is_daily,
+        # With "reject", routing in another process has to see that the snapshot is checked.
+        may_wait=request.is_daily and context.settings.unchecked_snapshots == "validate",
+    )
+
+
+def _with_diluted_failures(
+    context: Context,
+    request: GateRequest,
+    report: ValidationReport,
+    diluted: Sequence[StoredFinding],
+) -> ValidationReport:
+    """Check again the fewer puts among which gates have failed before, and note those that stay."""
+    if not diluted:
+        return report
+    by_puts = group_by(diluted, attrgetter("checked"))
+    for puts in sorted(by_puts, key=_longest_first):
+        suites = {each.suite for each in by_puts[puts]}
+        if ASSERTION_SUITE in suites:
+            check_assertions_again(context.for_all_time().during(puts.span), request)
+        if suites - {ASSERTION_SUITE}:
+            check_gates_again(context, request, puts)
+
+    passed = {gate.gate for gate in report.having(GateVerdict.PASSED)}
+    days = {
+        (each.gate, day_of(each.finding.since, context.zone))
+        for each in read_gate_findings(context.lake)
+        if each.gate in passed and each.checked in by_puts
+        if each.finding.since and each.finding.verdict != Verdict.OK
+    }
+    notes = [
+        f"{gate} holds for this period as a whole, but still fails for the puts of "
+        f"{join_names([str(day) for _, day in pairs])}."
+        for gate, pairs in group_by(sorted(days), itemgetter(0)).items()
+    ]
+    return replace(report, notes=(*report.notes, *notes))
+
+
+def _longest_first(puts: CheckedPuts) -> tuple[bool, int, int, str]:
+    times = TimeRanges.during(puts.span)
+    return puts.feed is not None, times.start - times.end, times.start, puts.feed or ""
+
+
+def check_gates_again(context: Context, request: GateRequest, puts: CheckedPuts) -> None:
+    """Store what the gates, without the assertions, find among some other puts."""
+    lake = context.for_all_time().during(puts.span).lake
+    if puts.feed is not None and any(day.feed != puts.feed for day in read_feed_days(lake)):
+        lake = only_feed(lake, puts.feed)
+    report = (request.observed or validate_outcomes)(lake, _settings_of(context, request))
+    keep_outcome_findings(lake, report, has_all_assertions=False)
+
+
 def check_assertions_again(period: Context, request: GateRequest) -> bool:
     """Store what the lake's assertions find in a period's outcomes; return False if it has none."""
+    report = _run_assertions(period, request)
+    if report is None:
+        return False
+    keep = partial(keep_outcome_findings, has_all_assertions=request.is_daily)
+    for puts in sorted({x.checked for x in keep(period.lake, report).diluted}, key=_longest_first):
+        part = period.for_all_time().during(puts.span)
+        keep(part.lake, _run_assertions(part, request) or report)
+    return True
+
+
+def find_breaches(period: Context, request: GateRequest) -> list[PeriodFinding]:
+    """Return what the lake's assertions find in a period's outcomes, and store nothing."""
+    report = _run_assertions(period, request)
+    results = report.results if report else ()
+    return [finding for result in results for finding in result.found.findings]
+
+
+def _run_assertions(period: Context, request: GateRequest) -> ValidationReport | None:
     settings = ValidationSettings(project=request.project, is_daily=True)
     assertions = request.add_intent(settings, period).assertions if request.add_intent else None
     if assertions is None:
-        return False
+        return None
     started = time.monotonic()
     results = assertions.of_outcomes_again()
-    report = ValidationReport.of(Subject(GateScope.OUTCOMES, "outcomes"), results, started, ())
-    keep_outcome_findings(period.lake, report, has_all_assertions=True)
-    return True
+    return ValidationReport.of(Subject(GateScope.OUTCOMES, "outcomes"), results, started, ())
 
 
 def deliver_report(context: Context, request: GateRequest, report: ValidationReport) -> None:

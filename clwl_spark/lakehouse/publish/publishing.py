@@ -7,9 +7,10 @@ what a killed one has begun. Only the many days of a migration take several comm
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import date
+from functools import partial
 from typing import Final
 
 import pyarrow as pa
@@ -33,6 +34,7 @@ from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.counts.recount import bucket_start
 from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.findings.marks import mark_days_due
+from clwl_spark.lakehouse.publish.passes import withdraw_passes
 from clwl_spark.lakehouse.publish.single_messages import publish_single_messages
 from clwl_spark.lakehouse.runs.runs import is_running
 from clwl_spark.lakehouse.runs.staleness import expired_before
@@ -71,15 +73,24 @@ _MESSAGES_PER_ROW: Final = 10
 """A low estimate, for the messages that are not counted yet."""
 
 DayRows = Mapping[Table, pa.Table]
+BeforeWriting = Callable[[Mapping[date, pa.Table], Collection[date]], None]
+"""Gets the new rows of `traffic` of some days, and the days whose old rows are intact."""
 
 
 def publish(context: Context) -> None:
-    """Bring all published tables up to date, `verdicts` last. Every command that writes ends so."""
-    publish_traffic(context.lake, context.settings.exit)
+    """Bring all published tables up to date. Every command that writes ends so."""
+    withdraw = partial(withdraw_passes, context, None)
+    publish_traffic(context.lake, context.settings.exit, before_writing=withdraw)
     publish_verdicts(context)
 
 
-def publish_traffic(lake: Lake, exit_function: str, *, as_it_is: bool = False) -> None:
+def publish_traffic(
+    lake: Lake,
+    exit_function: str,
+    *,
+    as_it_is: bool = False,
+    before_writing: BeforeWriting | None = None,
+) -> None:
     """Replace the outdated days in the tables that follow from the counts, and mark verdicts due.
 
     The daily job calls this before its gates, and publishes the verdicts after them.
@@ -96,14 +107,15 @@ def publish_traffic(lake: Lake, exit_function: str, *, as_it_is: bool = False) -
         return
     with lake.remembering_looks():
         incomplete = _complete_results(lake, exit_function)
-        if not incomplete:
-            publish_single_messages(lake)
-        record, days = _publish_days(lake, NEVER if as_it_is else incomplete)
+        record, days = _publish_days(lake, NEVER if as_it_is else incomplete, before_writing)
         mark_days_due(lake, days)
         if as_it_is:
             record = replace(record, pending=incomplete)
         if record != PublishedDays.read(lake):
             record.write(lake)
+        # By now, the days that get worse have lost their OK.
+        if not incomplete:
+            publish_single_messages(lake)
     # The job's gates can take long, and other readers must not see an unfinished run meanwhile.
     lake.commit_ledger()
 
@@ -128,7 +140,9 @@ def _complete_results(lake: Lake, exit_function: str) -> TimeRanges:
     return outdated_waits(lake).new_hops
 
 
-def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, list[date]]:
+def _publish_days(
+    lake: Lake, incomplete: TimeRanges, before_writing: BeforeWriting | None
+) -> tuple[PublishedDays, list[date]]:
     """Replace the outdated days before the first `incomplete` one.
 
     Returns:
@@ -164,7 +178,7 @@ def _publish_days(lake: Lake, incomplete: TimeRanges) -> tuple[PublishedDays, li
     for batch in _batches(days, sizes):
         with queries_released(lake.spark), releasing():
             rows = _derive_days(lake, batch, stretches, uncounted)
-            record = _replace_days(lake, record, batch, rows)
+            record = _replace_days(lake, record, batch, rows, before_writing)
 
     all_days = {*old_days, *record.days}
     changed = {day for day in all_days if old_days.get(day) != record.days.get(day)}
@@ -237,13 +251,21 @@ def _derive_days(
 
 
 def _replace_days(
-    lake: Lake, record: PublishedDays, days: Sequence[date], rows: Mapping[date, DayRows]
+    lake: Lake,
+    record: PublishedDays,
+    days: Sequence[date],
+    rows: Mapping[date, DayRows],
+    before_writing: BeforeWriting | None,
 ) -> PublishedDays:
     """Store those of some days whose `rows` differ from the published ones. Return the record."""
     digests = {day: _digest(of_day.values()) for day, of_day in rows.items()}
     changed = [day for day in {*days, *rows} if digests.get(day) != record.days.get(day)]
     if not changed:
         return record
+
+    if before_writing:
+        traffic = {day: rows[day][TRAFFIC] for day in changed if day in rows}
+        before_writing(traffic, {day for day, text in record.days.items() if text != BEING_WRITTEN})
 
     # A day that is written only because an earlier one changed must be repeated after a kill too.
     pending = record.pending | times_of_days(changed, lake_zone(lake))

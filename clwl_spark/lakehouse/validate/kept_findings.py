@@ -4,10 +4,10 @@ A gate's finding stays until its suite runs on the same puts or the same snapsho
 without the user's gates erases nothing, while a gate that was turned off or removed is forgotten.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from clwl_spark.lakehouse.findings.feed_days import (
     FeedDay,
@@ -16,6 +16,7 @@ from clwl_spark.lakehouse.findings.feed_days import (
     times_of_spans,
 )
 from clwl_spark.lakehouse.findings.gates import (
+    CheckedPuts,
     StoredFinding,
     read_gate_findings,
     write_gate_findings,
@@ -34,6 +35,7 @@ from clwl_spark.lakehouse.validate.results import (
     ValidationReport,
 )
 from clwl_spark.mq.text.plurals import counted
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.tables.gates import ASSERTION_SUITE
 from clwl_spark.tables.timestamps import FIRST
@@ -74,22 +76,50 @@ def findings_of(result: GateResult, report: ValidationReport) -> Sequence[Period
     return [replace(finding, severity=FindingSeverity.WARN, text=f"{text.removesuffix('.')}.")]
 
 
+class KeptFindings(NamedTuple):
+    """What a validation of puts has covered.
+
+    Attributes:
+        diluted: the failures that it has left, because they were found among fewer puts. A share
+            that fails on one day can hold over a week, so only those puts can clear them.
+    """
+
+    times: TimeRanges
+    diluted: Sequence[StoredFinding]
+
+
 def keep_outcome_findings(
     period: Lake, report: ValidationReport, *, has_all_assertions: bool
-) -> TimeRanges:
-    """Store the findings of a validation of a lake's period, and return the times that it covers.
+) -> KeptFindings:
+    """Store the findings of a validation of a lake's period.
 
     With `has_all_assertions`, an assertion without a result was withdrawn.
     """
     found = [(gate, finding) for gate in report.results for finding in findings_of(gate, report)]
     times = TimeRanges.during(period.span)
-    days = read_feed_days(period) if found or period.leaves_out_puts else []
+    stored = read_gate_findings(period)
+    dilutable = {
+        (_suite_of(gate), gate.gate)
+        for gate in report.results
+        if gate.owner or gate.suite == ASSERTION_SUITE
+    }
+    failures = {
+        old
+        for old in stored
+        if (old.suite, old.gate) in dilutable and old.finding.verdict != Verdict.OK
+        if old.finding.span.overlaps(period.span)
+    }
+    days = read_feed_days(period) if found or failures or period.leaves_out_puts else []
+    own_days = times_of_spans(span_of_day(day.put_date, lake_zone(period)) for day in days)
     if period.leaves_out_puts:
-        zone = lake_zone(period)
-        times &= times_of_spans(span_of_day(day.put_date, zone) for day in days)
+        times &= own_days
+    feeds = {day.feed for day in days}
+    of_all_feeds = CheckedPuts(period.span & own_days.hull if days else period.span)
+    checked = of_all_feeds._replace(feed=min(feeds) if len(feeds) == 1 else None)
     new = [
-        StoredFinding(report.scope, gate.suite, gate.gate, "", placed)
+        StoredFinding(report.scope, _suite_of(gate), gate.gate, "", placed, puts)
         for gate, finding in found
+        for puts in [of_all_feeds if gate.suite == ASSERTION_SUITE else checked]
         for placed in _placed(finding, gate, days)
     ]
 
@@ -98,20 +128,31 @@ def keep_outcome_findings(
 
     has_run = _test_of_rerun(report, has_all_assertions=has_all_assertions)
     kept: list[StoredFinding] = []
-    for old in read_gate_findings(period):
-        replaced = NEVER
-        if has_run(old):
-            replaced = times
-            if old.suite == ASSERTION_SUITE:
-                # Assertions check all feeds, and the whole of each hour that the period touches.
-                replaced |= times_of_spans(
-                    each.finding.span for each in new if each.finding.key == old.finding.key
-                )
-            elif period.leaves_out_puts and all(day.feed != old.finding.feed for day in days):
+    diluted: list[StoredFinding] = []
+    for old in stored:
+        replaced = times if has_run(old) else NEVER
+        found_again = NEVER
+        if old.suite != ASSERTION_SUITE:
+            if period.leaves_out_puts and old.finding.feed not in feeds:
                 replaced = NEVER
-        kept += old.without(replaced)
-    write_gate_findings(period, [*kept, *new])
-    return times
+        elif has_run(old):
+            # Assertions check all feeds, and the whole of each hour that the period touches.
+            found_again = times_of_spans(
+                each.finding.span for each in new if each.finding.key == old.finding.key
+            )
+        own_times = TimeRanges.during(old.finding.span)
+        is_cleared = own_times & replaced and not own_times & found_again
+        if is_cleared and old in failures and not all(map(old.checked.includes, days)):
+            diluted.append(old)
+        else:
+            kept += old.without(replaced | found_again)
+    write_gate_findings(period, [*kept, *diluted, *new])
+    return KeptFindings(times, diluted)
+
+
+def _suite_of(gate: GateResult) -> str:
+    """Return the suite without which a gate would not give its result."""
+    return gate.owner or gate.suite
 
 
 def _placed(
@@ -128,6 +169,37 @@ def _placed(
         own = [day for day in own if not named or str(day.put_date) in named]
     for day in own:
         yield replace(finding.during(day.span), feed=day.feed)
+
+
+def hold_snapshot_failures(lake: Lake, reports: Iterable[ValidationReport]) -> None:
+    """Store the failed policies of some snapshots, before their results mark those as checked.
+
+    No later job would validate them again, so a kill must not lose these. A quarantine has a doubt.
+    """
+    failed = [report for report in reports if report.failed and not report.quarantines]
+    if not failed:
+        return
+    periods = _capture_periods(lake)
+    held = [
+        row._replace(is_held=True)
+        for report in failed
+        for gate in report.having(GateVerdict.FAILED, Severity.ERROR)
+        for row in _snapshot_findings(report, gate, _period_of(report, periods), NEVER)
+    ]
+    write_gate_findings(lake, [*read_gate_findings(lake), *held])
+    lake.commit_ledger()
+
+
+def _snapshot_findings(
+    report: ValidationReport, gate: GateResult, failing: TimeRanges, warning: TimeRanges
+) -> Iterator[StoredFinding]:
+    """Yield a gate's findings about a snapshot, with the times of a failure or of a warning."""
+    for finding in findings_of(gate, report):
+        fails = finding.severity in (FindingSeverity.HARM, FindingSeverity.UNKNOWN)
+        # One validation can stand for many repeats. Its findings get the name of the first.
+        capture = report.captures[0] if fails else ""
+        origin = (GateScope.TOPOLOGY, _suite_of(gate), gate.gate, capture)
+        yield from StoredFinding(*origin, finding).during(failing if fails else warning)
 
 
 def keep_snapshot_findings(
@@ -148,16 +220,12 @@ def keep_snapshot_findings(
     repeated = {repeat.name: repeat.snapshot_id for repeat in read_repeats(lake)}
     stored = read_gate_findings(lake)
     for each in sorted((report, *report.others), key=attrgetter("judged_at")):
-        # One validation can stand for many repeats. Its findings get the name of the first.
         capture = each.captures[0]
-        period = TimeRanges.of(periods[name] for name in each.captures if name in periods)
+        period = _period_of(each, periods)
         failing = (period & job) or (job if ingested in each.captures else NEVER) or period
-        new: list[StoredFinding] = []
-        for gate in each.results:
-            for finding in findings_of(gate, each):
-                fails = finding.severity in (FindingSeverity.HARM, FindingSeverity.UNKNOWN)
-                origin = (GateScope.TOPOLOGY, gate.suite, gate.gate, capture if fails else "")
-                new += StoredFinding(*origin, finding).during(failing if fails else period)
+        new = [
+            row for gate in each.results for row in _snapshot_findings(each, gate, failing, period)
+        ]
 
         has_run = _test_of_rerun(each, has_all_assertions=has_all_assertions)
         still_failing = {_identity(row.finding) for row in new if row.snapshot_id}
@@ -175,8 +243,10 @@ def keep_snapshot_findings(
                         since = own[0] if own else END
                         later = TimeRanges.of([(since, END)])
                         replaced = (job & ~later) | (period & later)
+                elif old.is_held or _identity(old.finding) not in still_failing:
+                    replaced = ALWAYS
                 else:
-                    replaced = failing if _identity(old.finding) in still_failing else ALWAYS
+                    replaced = failing
             # A finding that had no end lasts only until the next snapshot.
             is_earlier = TimeRanges.during(old.finding.span).start < period.start
             if old.scope == GateScope.TOPOLOGY and old.finding.until is None and is_earlier:
@@ -186,8 +256,19 @@ def keep_snapshot_findings(
     write_gate_findings(lake, stored)
 
 
+def release_held_failures(lake: Lake) -> None:
+    """Note that a job's verdict has had the failures that a killed job has left."""
+    stored = read_gate_findings(lake)
+    if any(each.is_held for each in stored):
+        write_gate_findings(lake, (each._replace(is_held=False) for each in stored))
+
+
 def _identity(finding: PeriodFinding) -> tuple[str, FindingSeverity, bool]:
     return finding.key, finding.severity, finding.is_accepted
+
+
+def _period_of(report: ValidationReport, periods: Mapping[str, tuple[int, int]]) -> TimeRanges:
+    return TimeRanges.of(periods[name] for name in report.captures if name in periods)
 
 
 def _capture_periods(lake: Lake) -> dict[str, tuple[int, int]]:
@@ -209,11 +290,13 @@ def _test_of_rerun(
     report: ValidationReport, *, has_all_assertions: bool
 ) -> Callable[[StoredFinding], bool]:
     """Return a test of whether a validation has run the gate of a stored finding again."""
-    suites = {result.suite for result in report.results}
+    suites = {*report.user_suites, *(result.suite for result in report.results)}
     gates = {result.gate for result in report.results}
 
     def has_run(old: StoredFinding) -> bool:
-        if old.scope != report.scope or old.gate in report.skipped:
+        # A gate of the user's is skipped once the puts that it forbids are gone.
+        is_skipped = old.gate in report.skipped and old.suite not in report.user_suites
+        if old.scope != report.scope or is_skipped:
             return False
         # All files of assertions share one suite.
         if old.suite == ASSERTION_SUITE:

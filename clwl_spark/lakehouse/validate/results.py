@@ -79,6 +79,7 @@ class GateResult:
         seconds: for an expectation, an equal share of its table's time.
         quarantine: false for a policy, whose failure leaves the snapshot in use.
         compares: the gate reads the previous snapshot, so it fails only where a change occurs.
+        owner: the user's suite that defines the gate, or makes it an error; blank = none.
     """
 
     gate: str
@@ -93,6 +94,7 @@ class GateResult:
     remedy: str
     quarantine: bool = True
     compares: bool = False
+    owner: str = ""
 
     @property
     def verdict(self) -> GateVerdict:
@@ -114,7 +116,9 @@ class GateResult:
         }
 
 
-_RESULT_KEYS: Final = other_than([each.name for each in fields(GateResult)], "found", "compares")
+_RESULT_KEYS: Final = other_than(
+    [each.name for each in fields(GateResult)], "found", "compares", "owner"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +152,8 @@ class ValidationReport:
         doubts: why those endings may be wrong, for a batch without a lake.
         guessed_harm: the messages of such a batch that fail only by a simulated choice.
         repeats: the later captures that the snapshot was checked for, in place of its own.
+        user_suites: the names of the user's suites, also of those with no gate left to run.
+        binding_suites: those with a gate that can fail, even if it had no rows to check.
     """
 
     validation_id: str
@@ -168,6 +174,8 @@ class ValidationReport:
     doubts: tuple[str, ...] = ()
     guessed_harm: float = 0.0
     repeats: tuple[str, ...] = ()
+    user_suites: tuple[str, ...] = ()
+    binding_suites: tuple[str, ...] = ()
 
     @property
     def captures(self) -> tuple[str, ...]:

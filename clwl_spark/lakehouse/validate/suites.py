@@ -125,6 +125,7 @@ class Expectation:
 
     One from a Great Expectations suite has its `original`, and the suite's saved `parameters`.
     `unconfirmed` is that suite, if only the user's own columns can show whether it is for clwl.
+    `raised_by` is the suite whose `severities:` have turned a warning into an error.
     """
 
     words: ExpectationWords
@@ -135,6 +136,7 @@ class Expectation:
     original: "ExpectationConfiguration | None" = field(default=None, compare=False)
     parameters: Mapping[str, Any] = field(default_factory=dict)
     unconfirmed: GxSuite | None = field(default=None, compare=False)
+    raised_by: str = ""
 
     @property
     def id(self) -> str:
@@ -143,12 +145,13 @@ class Expectation:
 
 @dataclass(frozen=True, slots=True)
 class SqlRule:
-    """An SQL rule's definition (`words`), its effective severity, and its `file:line`."""
+    """An SQL rule's definition (`words`). The other fields are as in `Expectation`."""
 
     words: RuleWords
     suite: str
     severity: Severity
     where: str
+    raised_by: str = ""
 
     @property
     def id(self) -> str:
@@ -162,7 +165,8 @@ Gate = Expectation | SqlRule
 class Gates:
     """The gates of one validation. `notes` explain the `skipped` gates, and skipped files.
 
-    `adjusted` has the IDs that are listed under `severities:`.
+    `adjusted` has the IDs that are listed under `severities:`. `user_suites` has the names of the
+    suites that are not built in.
     """
 
     expectations: tuple[Expectation, ...]
@@ -170,6 +174,7 @@ class Gates:
     notes: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
     adjusted: frozenset[str] = frozenset()
+    user_suites: tuple[str, ...] = ()
 
     @property
     def all(self) -> list[Gate]:
@@ -207,6 +212,12 @@ class Gates:
     def user_gates(self) -> list[Gate]:
         return [gate for gate in self.all if _is_user_gate(gate)]
 
+    @property
+    def binding_suites(self) -> tuple[str, ...]:
+        """The user's suites with a gate of severity error."""
+        owners = {_owner(gate) for gate in self.all if gate.severity == Severity.ERROR}
+        return tuple(sorted(owners - {""}))
+
 
 def gate_result(
     gate: Gate, table: str, found: GateFinding, engine: str, seconds: float
@@ -214,7 +225,10 @@ def gate_result(
     words = gate.words
     outcome = (found, engine, round(seconds, 4))
     texts = (words.title, words.why, words.remedy)
-    return GateResult(gate.id, gate.suite, table, gate.severity, *outcome, *texts, words.quarantine)
+    owner = _owner(gate)
+    return GateResult(
+        gate.id, gate.suite, table, gate.severity, *outcome, *texts, words.quarantine, owner=owner
+    )
 
 
 def names_read_by_gate(gate: Gate) -> frozenset[str]:
@@ -322,6 +336,7 @@ def load_gates(  # noqa: PLR0913
         notes=tuple(notes),
         skipped=tuple(gate.id for gate in skipped),
         adjusted=frozenset(overrides),
+        user_suites=tuple(suite.suite for each, suite in suites if not _is_built_in(each.name)),
     )
 
 
@@ -339,7 +354,15 @@ def _gate_scope(gate: Gate, suite: SuiteWords, running: GateScope) -> GateScope:
 
 
 def _is_user_gate(gate: Gate) -> bool:
-    return Path(gate.where).parent != gates_folder()
+    return not _is_built_in(gate.where)
+
+
+def _owner(gate: Gate) -> str:
+    return gate.suite if _is_user_gate(gate) else gate.raised_by
+
+
+def _is_built_in(file: str) -> bool:
+    return Path(file).parent == gates_folder()
 
 
 def _validate_suite(document: SuiteDocument) -> SuiteWords:
@@ -456,6 +479,7 @@ def _with_severity(gate: _AnyGate, overrides: Mapping[str, SuiteWords]) -> _AnyG
     if suite is None:
         return gate
     # Raising a warning is a policy. A gate on invalid data must keep quarantining.
-    if gate.severity == Severity.WARN:
-        gate = _with_quarantine_of(suite, gate)
-    return replace(gate, severity=Severity(suite.severities[gate.id]))
+    severity = Severity(suite.severities[gate.id])
+    if (gate.severity, severity) == (Severity.WARN, Severity.ERROR):
+        gate = replace(_with_quarantine_of(suite, gate), raised_by=suite.suite)
+    return replace(gate, severity=severity)

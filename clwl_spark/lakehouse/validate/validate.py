@@ -53,6 +53,7 @@ from clwl_spark.lakehouse.validate.evaluate import (
 from clwl_spark.lakehouse.validate.findings import ranked_causes
 from clwl_spark.lakehouse.validate.gx_project import GxProject
 from clwl_spark.lakehouse.validate.gx_suites import GxSuite
+from clwl_spark.lakehouse.validate.kept_findings import hold_snapshot_failures
 from clwl_spark.lakehouse.validate.new_rows import match_new_rows
 from clwl_spark.lakehouse.validate.outcomes import (
     MESSAGE_WORDS,
@@ -381,7 +382,7 @@ class _SnapshotValidation:
         report = replace(
             report, skipped=gates.skipped, reused_from=earlier.validation_id, causes=earlier.causes
         )
-        return report, digest
+        return replace(report, user_suites=gates.user_suites), digest
 
     def _publish_or_quarantine(self, report: ValidationReport) -> ValidationReport:
         """Give a snapshot its status, and return its report with that.
@@ -406,6 +407,7 @@ class _SnapshotValidation:
             lake.create([SNAPSHOTS])  # Another program may have left out optional columns.
             heads = lake.in_memory(SNAPSHOTS.name, c.SNAPSHOT_ID, list(self.new_statuses))
             lake.merge(SNAPSHOTS.name, _with_statuses(heads, self.new_statuses))
+        hold_snapshot_failures(lake, [report for report, _ in self._validations])
         # After a kill, a snapshot without results is checked again. Only a pass can be left to
         # that, and only if it does not depend on the user's severities or on the day's puts.
         has_passed = not any(report.failed or report.broken for report, _ in self._validations)
@@ -619,6 +621,7 @@ def evaluate_gates(
         by_gate = passed | {result.gate: result for result in evaluated}
         results = [by_gate[gate.id] for gate in (*gates.expectations, *gates.rules)]
         report = ValidationReport.of(subject, results, started, gates.notes)
+        report = replace(report, user_suites=gates.user_suites, binding_suites=gates.binding_suites)
         options.project.keep(report.validation_id, gates, gx_results)
 
         def has_no_rows(gate: Expectation) -> bool:

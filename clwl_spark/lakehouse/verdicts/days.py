@@ -1,6 +1,6 @@
 """Derive the counts and the findings of each day and feed from its routed messages."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import date
 from operator import attrgetter
@@ -19,12 +19,14 @@ from clwl_spark.lakehouse.summary.reading import find_doubts
 from clwl_spark.lakehouse.verdicts.doubts import finding_of_doubt
 from clwl_spark.lakehouse.verdicts.messages import MessageFindings, derive_findings
 from clwl_spark.lakehouse.verdicts.model import DayVerdict, MessageCounts
+from clwl_spark.lakehouse.verdicts.published import Day
 from clwl_spark.mq.text.plurals import counted
 from clwl_spark.rows import group_by
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.tables import OBSERVED_ROUTES
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.days import date_sql
+from clwl_spark.tables.findings import FindingKind, FindingSeverity
 from clwl_spark.time_options import TimeSpan
 
 
@@ -67,9 +69,55 @@ def derive_days(
         for half in (by_date[:middle], by_date[middle:]):
             yield from derive_days(context, [day for feeds in half for day in feeds])
     else:
-        for day in days:
-            lake = only_feed(context.lake.during(span), day.feed)
-            yield from derive_days(context, [day], derive_period(replace(context, source=lake)))
+        yield from (_derive_feed(context, day) for day in days)
+
+
+def derive_with_delivery(
+    context: Context, feeds: Sequence[FeedDay], own: FeedDay, found: MessageFindings, before: Day
+) -> Iterator[DerivedDay]:
+    """Derive the feeds of one day, after a job has `found` how those of its `own` end.
+
+    Each other feed costs queries on its single messages. So these keep their rows of `before` if
+    the day as a whole shows nothing new, and the job has seen none of their messages end otherwise.
+    """
+    whole = derive_period(context.during(span_of_day(own.put_date, context.zone)))
+    if whole.is_uneventful:
+        yield from derive_days(context, feeds, whole)
+        return
+
+    yield from derive_days(context, [own], found)
+    others = [day for day in feeds if day != own]
+    rows = [row for row in before.verdicts if row.feed != own.feed]
+    total = sum((row.counts for row in rows), found.counts)
+    causes = _causes(whole.findings)
+    is_unchanged = (
+        [(row.feed, row.puts_span) for row in rows] == [(day.feed, day.span) for day in others]
+        and not any(day.unrouted for day in others)
+        and replace(total, accepted=0.0) == replace(whole.counts, accepted=0.0)
+        and _causes(each for each in before.findings if each.feed != own.feed) <= causes
+        and causes <= _causes(before.findings)
+    )
+    if not is_unchanged:
+        yield from (_derive_feed(context, day) for day in others)
+        return
+    for row in rows:
+        yield DerivedDay(row, [each for each in before.findings if each.feed == row.feed])
+
+
+def _causes(findings: Iterable[PeriodFinding]) -> set[Hashable]:
+    """Identify what some findings are about, whichever messages they count."""
+    return {
+        (each.key, each.severity, each.cause, each.span if each.kind == FindingKind.DOUBT else None)
+        for each in findings
+        if each.severity != FindingSeverity.INFO
+    }
+
+
+def _derive_feed(context: Context, day: FeedDay) -> DerivedDay:
+    lake = only_feed(context.lake.during(span_of_day(day.put_date, context.zone)), day.feed)
+    found = derive_period(replace(context, source=lake)) if day.puts > day.unrouted else None
+    (derived,) = derive_days(context, [day], found)
+    return derived
 
 
 def derive_days_without_puts(

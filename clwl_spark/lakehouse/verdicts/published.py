@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -16,8 +16,9 @@ from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.verdicts.model import DayVerdict
+from clwl_spark.routing.paths.verdicts import Verdict
 from clwl_spark.rows import Row, group_by
-from clwl_spark.tables import FINDINGS, VERDICTS
+from clwl_spark.tables import FINDINGS, VERDICTS, Table
 from clwl_spark.tables.findings import PUT_DATE
 from clwl_spark.tables.timestamps import to_epoch_micros
 
@@ -27,6 +28,10 @@ class Day(NamedTuple):
 
     verdicts: Sequence[DayVerdict]
     findings: Sequence[PeriodFinding]
+
+
+NO_DAY: Final = Day((), ())
+_RowsByDay = Mapping[date, Sequence[Row]]
 
 
 class Published(NamedTuple):
@@ -72,26 +77,57 @@ def read_published(lake: Lake) -> Published:
 
 
 def write_days(lake: Lake, days: Mapping[date, Day], before: Published) -> dict[date, str]:
-    """Make these the lake's only days, with one commit to each table. Return their hashes."""
+    """Make these the lake's only days, and return their hashes.
+
+    A verdict that gets worse is written before its findings, and any other after them. So no
+    reader finds an OK next to a finding that rules it out.
+    """
     verdicts = {day: [row.to_row() for row in rows.verdicts] for day, rows in days.items()}
-    findings = {
-        day: [{PUT_DATE: day, **finding.to_row()} for finding in rows.findings]
-        for day, rows in days.items()
-    }
+    findings = {day: _finding_rows(day, rows) for day, rows in days.items()}
     digests = {day: _digest([*verdicts[day], *findings[day]]) for day in sorted(days)}
     changed = sorted({day for day, _ in digests.items() ^ before.digests.items()})
     if not changed:
         return digests
 
+    # The rows of a damaged day are not known, so it is always written.
+    old = {day: before.days.get(day, NO_DAY) for day in changed if day not in before.damaged}
+    first = {
+        day: [row.to_row() for row in with_lost_passes(rows.verdicts, days.get(day, NO_DAY))]
+        for day, rows in old.items()
+    }
+    old_verdicts = {day: [row.to_row() for row in rows.verdicts] for day, rows in old.items()}
+    old_findings = {day: _finding_rows(day, rows) for day, rows in old.items()}
     lake.create([FINDINGS, VERDICTS])
-    # The verdicts go last, so that a reader who sees one also finds its reasons.
-    for table, by_day in ((FINDINGS, findings), (VERDICTS, verdicts)):
-        rows = [row for day in changed for row in by_day.get(day, ())]
-        if rows or not before.digests.keys().isdisjoint(changed):
-            new = pa.Table.from_pylist(rows, lake.declared_schema(table.name))
-            lake.replace_days(table.name, new, changed)
-            lake.backend.compact_small_files(table.name)
+    _replace(lake, VERDICTS, list(old), old_verdicts, first)
+    _replace(lake, FINDINGS, changed, old_findings, findings)
+    _replace(lake, VERDICTS, changed, first, verdicts)
     return digests
+
+
+def with_lost_passes(old: Sequence[DayVerdict], new: Day) -> list[DayVerdict]:
+    """Return a day's old verdicts, with those of the new ones that end an OK."""
+    passes = {row.feed for row in old if row.verdict == Verdict.OK}
+    rows = {row.feed: row for row in old}
+    for row in new.verdicts if passes else ():
+        if row.verdict != Verdict.OK and (row.feed in passes or row.feed not in rows):
+            rows[row.feed] = row
+    return list(rows.values())
+
+
+def _finding_rows(day: date, rows: Day) -> list[Row]:
+    return [{PUT_DATE: day, **finding.to_row()} for finding in rows.findings]
+
+
+def _replace(
+    lake: Lake, table: Table, days: Sequence[date], old: _RowsByDay, new: _RowsByDay
+) -> None:
+    """Write those of some days whose rows differ, in one commit."""
+    days = [day for day in days if day not in old or _digest(old[day]) != _digest(new.get(day, ()))]
+    if days:
+        rows = [row for day in days for row in new.get(day, ())]
+        schema = lake.declared_schema(table.name)
+        lake.replace_days(table.name, pa.Table.from_pylist(rows, schema), days)
+        lake.backend.compact_small_files(table.name)
 
 
 def _digest(rows: Sequence[Row]) -> str:

@@ -5,7 +5,7 @@ repeated for all days: the ledger's findings are placed, and each verdict follow
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import date
 from typing import NamedTuple
@@ -34,11 +34,22 @@ from clwl_spark.lakehouse.summary.inquiry import Inquiry
 from clwl_spark.lakehouse.summary.reading import LAKE_FINDERS
 from clwl_spark.lakehouse.summary.stored import refresh_lake_doubts, stored_doubts
 from clwl_spark.lakehouse.summary.unfinished import unrouted_messages
-from clwl_spark.lakehouse.verdicts.days import DerivedDay, derive_days, derive_days_without_puts
+from clwl_spark.lakehouse.verdicts.days import (
+    DerivedDay,
+    derive_days,
+    derive_days_without_puts,
+    derive_with_delivery,
+)
 from clwl_spark.lakehouse.verdicts.doubts import finding_of_doubt
 from clwl_spark.lakehouse.verdicts.messages import QUIET_PERIOD, MessageFindings
 from clwl_spark.lakehouse.verdicts.model import DayVerdict, PeriodVerdict
-from clwl_spark.lakehouse.verdicts.published import Day, read_published, write_days
+from clwl_spark.lakehouse.verdicts.published import (
+    NO_DAY,
+    Day,
+    read_published,
+    with_lost_passes,
+    write_days,
+)
 from clwl_spark.lakehouse.verdicts.standing import (
     days_in_doubt,
     findings_of_day,
@@ -61,13 +72,15 @@ class JobFindings(NamedTuple):
 
     Attributes:
         feed: None if it has none.
-        found: about all puts of `span`; None if the job has left some out.
+        found: about its puts; None if it has none.
+        days: those puts, if it has left out others of `span`; otherwise None.
         changes: the changes of choice in `span`.
     """
 
     feed: str | None
     span: TimeSpan
     found: MessageFindings | None
+    days: Sequence[FeedDay] | None
     changes: Sequence[ChoiceChange]
 
 
@@ -99,8 +112,35 @@ def publish_verdicts(context: Context, job: JobFindings | None = None) -> None:
         if times:
             with releasing():
                 days = _with_derived(context, days, times, job, has_backlog=bool(backlog))
-        digests = write_days(lake, _with_standing(context, days, backlog), stored)
-        marks.mark_published(lake, due, digests)
+        days = _with_standing(context, days, backlog, marks.read_unchecked(lake).times)
+        marks.mark_published(lake, due, write_days(lake, days, stored))
+
+
+def publish_lost_passes(
+    context: Context,
+    days: Collection[date],
+    breaches: Sequence[PeriodFinding],
+    unchecked: TimeRanges,
+) -> None:
+    """Derive some days, and store only the verdicts that are no longer OK.
+
+    The days stay due. `breaches` are those of their new results, which the lake does not have yet.
+    """
+    context = context.for_all_time()
+    lake = context.lake
+    stored = read_published(lake)
+    marks.mark_days_due(lake, {*days, *stored.damaged})
+    times = times_of_spans(span_of_day(day, context.zone) for day in days)
+    kept = {day: _without_standing(rows) for day, rows in stored.days.items()}
+    with releasing():
+        derived = _with_derived(context, kept, times, None, has_backlog=False)
+    new = _with_standing(context, derived, [], unchecked, breaches)
+    worse = {
+        day: old._replace(verdicts=with_lost_passes(old.verdicts, new.get(day, NO_DAY)))
+        for day, old in stored.days.items()
+        if day in days
+    }
+    marks.mark_published(lake, None, write_days(lake, {**stored.days, **worse}, stored))
 
 
 def _times_of_unrouted(lake: Lake, backlog: Sequence[Doubt]) -> TimeRanges:
@@ -142,7 +182,7 @@ def _with_derived(
     zone = context.zone
     due = in_whole_days(due, zone)
     puts = read_feed_days(context.lake, due, counts_unrouted=has_backlog)
-    derived = [*_derive(context, puts, due, job)]
+    derived = [*_derive(context, puts, due, job, stored)]
     derived += derive_days_without_puts(context, due, {day.put_date for day in puts})
 
     days = {
@@ -151,9 +191,7 @@ def _with_derived(
         if not due & TimeRanges.during(span_of_day(day, zone))
     }
     for day, feeds in sorted(group_by(derived, lambda each: each.row.put_date).items()):
-        before = stored.get(day, Day([], []))
-        if job is None:
-            marks.mark_unchecked(context.lake, _with_other_endings(before.verdicts, feeds))
+        before = stored.get(day, NO_DAY)
         # One feed's job does not know what the job of another has accepted.
         keeps_accepted = [
             each
@@ -169,36 +207,33 @@ def _with_derived(
 
 
 def _derive(
-    context: Context, puts: Sequence[FeedDay], due: TimeRanges, job: JobFindings | None
+    context: Context,
+    puts: Sequence[FeedDay],
+    due: TimeRanges,
+    job: JobFindings | None,
+    stored: Mapping[date, Day],
 ) -> Iterator[DerivedDay]:
     """Derive each unbroken run of days. The job's own are known, if it has judged them whole."""
     own: list[FeedDay] = []
-    known = job.found if job else None
+    known = job.found if job and job.days is None else None
     if job and known and known.period.first_put and known.period.last_put:
         first = day_of(known.period.first_put, context.zone)
         last = day_of(known.period.last_put, context.zone)
         own = [day for day in puts if first <= day.put_date <= last]
         if any(day.span & job.span != day.span for day in own):
             own = []
+        yield from derive_days(context, own, known) if own else ()
+    elif job and job.found and job.days and len(job.days) == 1 and job.days[0] in puts:
+        (delivery,) = job.days
+        own = [day for day in puts if day.put_date == delivery.put_date]
+        before = stored.get(delivery.put_date, NO_DAY)
+        yield from derive_with_delivery(context, own, delivery, job.found, before)
     if own:
-        yield from derive_days(context, own, known)
-        due &= ~TimeRanges.during(TimeSpan(own[0].first_put, own[-1].span.until))
+        due &= ~TimeRanges.during(times_of_spans(day.span for day in own).hull)
     others = [day for day in puts if day not in own]
     for start, end in due.ranges:
         if days := [day for day in others if start <= to_epoch_micros(day.first_put) < end]:
             yield from derive_days(context, days)
-
-
-def _with_other_endings(before: Sequence[DayVerdict], now: Iterable[DerivedDay]) -> TimeRanges:
-    """Return the times of the same messages that end otherwise, as after the end of an outage."""
-    old = {row.feed: replace(row.counts, accepted=0.0) for row in before}
-    spans = []
-    for row, _ in now:
-        counts = replace(row.counts, accepted=0.0)
-        earlier = old.get(row.feed, counts)
-        if row.puts_span and earlier.messages == counts.messages and earlier != counts:
-            spans.append(row.puts_span)
-    return times_of_spans(spans)
 
 
 def _still_accepted(day: DerivedDay, before: Iterable[PeriodFinding]) -> DerivedDay:
@@ -245,7 +280,11 @@ def _is_on(change: ChoiceChange, span: TimeSpan) -> bool:
 
 
 def _with_standing(
-    context: Context, days: Mapping[date, Day], backlog: Sequence[Doubt]
+    context: Context,
+    days: Mapping[date, Day],
+    backlog: Sequence[Doubt],
+    unchecked: TimeRanges,
+    breaches: Sequence[PeriodFinding] = (),
 ) -> dict[date, Day]:
     """Add the ledger's findings, and the days that have only those. Give each its verdict."""
     lake = context.lake
@@ -277,11 +316,10 @@ def _with_standing(
         if day >= first_day and (feed is not None or not rows[day]):
             rows[day].setdefault(feed or "", DayVerdict(day, feed or ""))
 
-    standing = [*doubts, *(each.finding for each in read_gate_findings(lake))]
-    unchecked = marks.read_unchecked(lake).times if rows else NEVER
+    standing = [*doubts, *breaches, *(each.finding for each in read_gate_findings(lake))]
     dated: list[tuple[date, PeriodFinding]] = []
     for day, by_feed in rows.items():
-        findings = [*days.get(day, Day([], [])).findings]
+        findings = [*days.get(day, NO_DAY).findings]
         findings += findings_of_day(list(by_feed.values()), standing, zone)
         for row in by_feed.values():
             routed = row.puts_span if row.counts.messages else None

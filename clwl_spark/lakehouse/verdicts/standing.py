@@ -84,9 +84,12 @@ def findings_of_day(
 
 
 def outdated_gates(
-    puts: TimeSpan | None, unchecked: TimeRanges, feed: str | None, zone: tzinfo
+    puts: TimeSpan | None, unchecked: TimeRanges, feed: str | None, zone: tzinfo, suite: str = ""
 ) -> Iterator[PeriodFinding]:
-    """Yield a finding if the results of some puts have changed since the gates ran on them."""
+    """Yield a finding if the results of some puts have changed since the gates ran on them.
+
+    With `suite`, only that one of the user's is out of date.
+    """
     times = unchecked & TimeRanges.during(puts) if puts else NEVER
     if not times:
         return
@@ -94,12 +97,13 @@ def outdated_gates(
     last = day_of(from_epoch_micros(times.end - 1), zone)
     days = str(first) if first == last else f"{first} to {last}"
     period = f"--since {first} --until {last + timedelta(days=1)}"
-    fix = f"Run `clwl validate --outcomes {period}` with your gates"
+    fix = f"Run `clwl validate --outcomes {period}` with {'that suite' if suite else 'your gates'}"
+    subject = f"the suite {suite} has" if suite else "the gates have"
     finding = PeriodFinding(
-        key="gates-outdated",
+        key=f"gates-outdated:{suite}" if suite else "gates-outdated",
         kind=FindingKind.GATE,
         severity=FindingSeverity.UNKNOWN,
-        text=f"the gates have not checked the current results of {days}. {fix}.",
+        text=f"{subject} not checked the current results of {days}. {fix}.",
         feed=feed,
         subject=OUTDATED_GATES,
         fix=fix,

@@ -3,14 +3,28 @@
 import json
 import shutil
 from contextlib import chdir
-from datetime import date, timedelta
+from datetime import timedelta
 from pathlib import Path
 from typing import NamedTuple
 
 import pandas as pd
 import pytest
 from deltalake import DeltaTable
-from support.lakes.lake_rows import stored_rows
+from support.estates.london_orders import (
+    FRIDAY,
+    INTENT,
+    MONDAY,
+    NO_AUDITS,
+    SATURDAY,
+    THURSDAY,
+    TUESDAY,
+    WEDNESDAY,
+    job,
+    puts,
+    stored,
+    topology,
+    verdicts,
+)
 from support.lakes.served_lakes import serving
 
 import clwl_spark as cw
@@ -18,74 +32,10 @@ from clwl_spark.cli import main
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.verdicts.reading import read_verdict
+from clwl_spark.tables.findings import FindingKind
 from clwl_spark.time_options import TimeSpan
 
 pytestmark = pytest.mark.full
-
-MONDAY, TUESDAY, WEDNESDAY, THURSDAY, FRIDAY, SATURDAY = (
-    date(2026, 3, 2) + timedelta(days=number) for number in range(6)
-)
-INTENT = """
-assertions:
-  - load(LON1) <= 40 per hour
-  - share(ORDERS to LON1) between 45% and 55%
-  - share(ORDERS to LON2) between 45% and 55%
-"""
-NO_AUDITS = """
-suite: ours
-rules:
-  - id: no-audits
-    title: Nothing is put to AUDIT
-    why: It is retired.
-    remedy: Stop the application.
-    sql: SELECT object_name AS detail FROM messages WHERE object_name = 'AUDIT'
-"""
-
-
-def topology(day, down=None):
-    """SHOP sends ORDERS to LON1 and LON2, and AUDIT to LON2. `down` has the hours LON2 is out."""
-    start = f"{day}T00:00Z"
-    qmgrs = ["SHOP", "LON1", "LON2"]
-    statuses = {0: "RUNNING"} | dict(zip(down or (), ("RETRYING", "RUNNING"), strict=False))
-    queues = {"qmgr": ["LON1", "LON2", "LON2"], "queue": ["ORDERS", "ORDERS", "AUDIT"]}
-    queues["qtype"] = "QLOCAL"
-    senders = {"qmgr": "SHOP", "channel": ["TO.LON1", "TO.LON2"], "remote_qmgr": qmgrs[1:]}
-    return {
-        "queue_managers": pd.DataFrame({"qmgr": qmgrs, "at": start}),
-        "cluster_channels": pd.DataFrame(
-            {"qmgr": qmgrs, "channel": [f"TO.{x}" for x in qmgrs], "cluster": "UK", "at": start}
-        ),
-        "queues": pd.DataFrame(queues).assign(cluster="UK", defbind="NOTFIXED", at=start),
-        "channel_status": pd.concat(
-            pd.DataFrame(senders).assign(
-                chltype="CLUSSDR", status=["RUNNING", status], at=f"{day}T{hour:02}:00Z"
-            )
-            for hour, status in statuses.items()
-        ),
-    }
-
-
-def puts(day, name="ORDERS", count=240, hour=8, minutes=1):
-    times = pd.date_range(f"{day}T{hour:02}:00:30Z", periods=count, freq=f"{minutes}min")
-    return pd.DataFrame({"qmgr": "SHOP", "object_name": name, "put_time": times})
-
-
-def job(lake, day, *records, down=None, feed="orders", **options):
-    rows = pd.concat(records or [puts(day)])
-    return lake.daily(
-        topology(day, down), rows, feed=feed, period=day, as_of="at", time_zone="UTC", **options
-    )
-
-
-def stored(lake, table, day=None):
-    """Read a table as a program without clwl does."""
-    rows = stored_rows(Path(lake.tables.root), table).to_pylist()
-    return [row for row in rows if day in (None, row["put_date"])]
-
-
-def verdicts(lake, feed="orders"):
-    rows = stored(lake, "verdicts")
-    return {row["put_date"]: row["verdict"] for row in rows if row["feed"] == feed}
 
 
 def read(lake, since, until, feed=None):
@@ -124,12 +74,12 @@ def week(spark, tmp_path_factory):
 
 
 @pytest.fixture
-def pages(week, spark, tmp_path, capsys, monkeypatch):
+def pages(spark, tmp_path, capsys, monkeypatch):
     """Return a function that gives the documents of the report and the explorer for a day."""
-    root = week[0].tables.root
     monkeypatch.setattr("clwl_spark.tools.explorer.server._warm_up", lambda _: None)
 
-    def of_day(day):
+    def of_day(lake, day):
+        root = lake.tables.root
         until = day + timedelta(days=1)
         capsys.readouterr()
         period = (f"--since={day}", f"--until={until}")
@@ -167,7 +117,7 @@ def test_every_reader_has_the_jobs_verdict_and_figures(  # noqa: PLR0913, PLR091
     lake, nights = week
     document, text, alert = nights[day]
     (row,) = stored(lake, "verdicts", day)
-    report, explorer = pages(day)
+    report, explorer = pages(lake, day)
 
     assert (row["feed"], row["verdict"], row["messages"]) == ("orders", verdict, messages)
     assert " ".join(text.split()).partition(": ")[2].startswith(document["headline"])
@@ -191,6 +141,54 @@ def test_every_reader_has_the_jobs_verdict_and_figures(  # noqa: PLR0913, PLR091
         (same,) = (each for each in findings if each["key"] == worst["key"])
         for column in ("severity", "actual", "upper_limit", "host", "cause", "text"):
             assert same[column] == worst[column], column
+
+
+@pytest.mark.slow
+def test_all_readers_have_the_same_findings_of_every_kind(spark, tmp_path, monkeypatch, pages):
+    monkeypatch.chdir(tmp_path)
+    Path("intent.yml").write_text(INTENT + "  - standby(PAY on LON1)\n")
+    Path("ours.yml").write_text(NO_AUDITS)
+    tables = topology(MONDAY, down=(9, 11))
+    others = pd.DataFrame(
+        {"qmgr": ["LON1", "LON2", "SHOP"], "queue": ["PAY", "PAY", "BANK"], "clwlprty": [0, 5, 0]}
+    )
+    others = others.assign(cluster=["UK", "UK", ""], usage=["NORMAL", "NORMAL", "XMITQ"])
+    others = others.assign(qtype="QLOCAL", defbind="NOTFIXED", at=f"{MONDAY}T00:00Z")
+    tables["queues"] = pd.concat([tables["queues"].assign(clwlprty=0, usage="NORMAL"), others])
+    rows = [
+        puts(MONDAY),
+        *(puts(MONDAY, name, 4, hour=9) for name in ("AUDIT", "PAY", "TYPO")),
+        puts(MONDAY, "LOANS", 3).assign(object_qmgr="BANK"),
+        puts(MONDAY, count=2).assign(bind="sometimes"),
+    ]
+    options = {"gates": ["intent.yml", "ours.yml"], "on_failure": "sh -c 'cat > alert.json'"}
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as lake:
+        result = lake.daily(
+            tables, pd.concat(rows), feed="orders", period=MONDAY, as_of="at", **options
+        )
+        report, explorer = pages(lake, MONDAY)
+        (row,) = stored(lake, "verdicts")
+        in_table = stored(lake, "findings")
+    document = result.to_json()
+    alert = json.loads(Path("alert.json").read_text())
+
+    def figures(findings):
+        columns = ("kind", "key", "severity", "actual", "upper_limit", "host", "cause", "text")
+        return {tuple(finding[column] for column in columns) for finding in findings}
+
+    assert {finding["kind"] for finding in in_table} == set(FindingKind)
+    # A job leaves out the warnings about its earlier snapshots.
+    left_out = figures(x for x in in_table if (x["kind"], x["severity"]) == ("gate", "warn"))
+    assert figures(document["findings"]) | left_out == figures(in_table)
+    for page in (report, explorer):
+        shown = [finding for episode in page["episodes"] for finding in episode["findings"]]
+        assert figures(shown) == figures(in_table)
+    failing = [x for x in in_table if x["severity"] in ("harm", "unknown") and x["kind"] != "doubt"]
+    assert figures(alert["findings"]) == figures(failing)
+    for reader in (document, alert, report, explorer):
+        assert reader["verdict"] == row["verdict"] == "harm"
+        assert reader["verdict_text"] == f"{row['headline']} {row['detail']}"
+        assert reader["progress"]["failed"] == row["failed"] == 4
 
 
 @pytest.mark.core
@@ -232,8 +230,7 @@ def test_a_gates_finding_stays_until_that_gate_runs_again(lake):
     records = (puts(THURSDAY), puts(THURSDAY, "AUDIT", 3))
     assert job(lake, THURSDAY, *records).verdict == verdicts(lake)[THURSDAY] == "unknown"
 
-    Path("ours.yml").write_text(NO_AUDITS.replace("'AUDIT'", "'AUDIT' AND put_seq < 0"))
-    assert job(lake, THURSDAY, *records, gates="ours.yml").verdict == "ok"
+    assert job(lake, THURSDAY, gates="ours.yml", replace=True).verdict == "ok"
     assert verdicts(lake)[THURSDAY] == "ok"
 
 
@@ -287,13 +284,13 @@ def test_the_next_writer_repairs_a_kill_and_another_programs_change(lake, monkey
     expected = {**verdicts(lake), MONDAY: "harm"}
     write = Lake.replace_days
 
-    def killed_before_verdicts(self, table, *arguments):
-        if table == "verdicts":
+    def killed_before_findings(self, table, *arguments):
+        if table == "findings":
             raise KeyboardInterrupt
         write(self, table, *arguments)
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012
-        patch.setattr(Lake, "replace_days", killed_before_verdicts)
+        patch.setattr(Lake, "replace_days", killed_before_findings)
         job(lake, MONDAY, puts(MONDAY), puts(MONDAY, "TYPO", 1))
     assert read(lake, MONDAY, TUESDAY).verdict == "harm"
 

@@ -132,6 +132,26 @@ def test_a_definition_explains_the_status_and_the_log(estate, qmgr, change, kind
     assert any(x["file"].endswith("evidence.txt") for x in cause["evidence"])
 
 
+@pytest.mark.slow
+def test_diagnose_and_trace_agree_that_stranded_messages_are_not_ok(estate, capsys):
+    changes = {
+        "SHOP": "DEFINE QLOCAL(STRAY)\nALTER QLOCAL(BANK) INITQ(' ')",
+        "FR1": "DEFINE QLOCAL(SYSTEM.DEAD.LETTER.QUEUE) MAXDEPTH(5000)\n"
+        "ALTER QMGR DEADQ(SYSTEM.DEAD.LETTER.QUEUE)",
+    }
+    statuses = {
+        "SHOP": channel("TO.DEPOT", "RUNNING") + depth("STRAY", 300, 0) + depth("BANK", 4200, 0),
+        "FR1": depth("SYSTEM.DEAD.LETTER.QUEUE", 5000, 0),
+    }
+    files = estate(changes, statuses) / "in"
+    causes = {x["object"]: x["impact"] for x in cw.diagnose(files).causes}
+    assert (causes["STRAY"], causes["BANK"]) == ("harm", "harm")
+    assert causes["SYSTEM.DEAD.LETTER.QUEUE"] in ("harm", "suspected")
+    for name in ("STRAY", "PAY"):
+        cli.main(["trace", f"--files={files}", "--from=SHOP", f"--object={name}", "--json"])
+        assert json.loads(capsys.readouterr().out)["verdict"] == "harm", name
+
+
 def test_a_running_channel_disproves_a_wrong_port_but_not_a_backlog(estate):
     changes = {"DEPOT": "ALTER LISTENER(L) TRPTYPE(TCP) PORT(1415)"}
     result = cw.diagnose(estate(changes, {"FR1": channel("TO.YARD", "RUNNING", backlog=5000)}))

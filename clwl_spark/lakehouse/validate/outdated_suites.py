@@ -1,0 +1,79 @@
+"""Notice when results change that the user's own gates have checked, and those are not run again.
+
+The lake keeps only a suite's name and the puts that it has run on. Its outdated result becomes a
+finding of that suite, which its next run replaces like any other.
+"""
+
+from collections.abc import Collection, Sequence
+
+from clwl_spark.lakehouse.findings import marks
+from clwl_spark.lakehouse.findings.feed_days import (
+    FeedDay,
+    read_feed_days,
+    span_of_day,
+    times_of_spans,
+)
+from clwl_spark.lakehouse.findings.gates import (
+    StoredFinding,
+    read_gate_findings,
+    write_gate_findings,
+)
+from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
+from clwl_spark.lakehouse.store.zone import lake_zone
+from clwl_spark.lakehouse.validate.results import GateScope, ValidationReport
+from clwl_spark.lakehouse.verdicts.standing import outdated_gates
+
+
+def note_suites(period: Lake, report: ValidationReport, changed: TimeRanges) -> None:
+    """Record the suites that a validation has run, and outdate the others at `changed` times."""
+    times = TimeRanges.during(period.span)
+    known = marks.read_suite_times(period)
+    suites = report.binding_suites
+    is_any_left_out = any(
+        name.suite not in report.user_suites and checked & changed & times
+        for name, checked in known.items()
+    )
+    if not (suites or is_any_left_out or (known and report.user_suites)):
+        return
+    days = read_feed_days(period)
+    outdate_suites(period, days, changed, current=report.user_suites)
+
+    zone = lake_zone(period)
+    for feed in {day.feed for day in days}:
+        own = times_of_spans(span_of_day(day.put_date, zone) for day in days if day.feed == feed)
+        for suite in report.user_suites:
+            name = marks.FeedSuite(feed, suite)
+            earlier = known.get(name, NEVER)
+            # A suite without a gate that can fail has no pass to be outdated.
+            known[name] = earlier | (own & times) if suite in suites else earlier & ~(own & times)
+    marks.write_suite_times(period, known)
+
+
+def outdate_suites(
+    lake: Lake,
+    days: Sequence[FeedDay],
+    changed: TimeRanges,
+    *,
+    current: Collection[str] = (),
+    required: Collection[str] = (),
+) -> None:
+    """Add a finding for each suite that has run on some puts before they `changed`.
+
+    Args:
+        current: the suites that have just run on them.
+        required: those that count even if they have never run on them.
+    """
+    zone = lake_zone(lake)
+    suite_times = marks.read_suite_times(lake)
+    suite_times |= {marks.FeedSuite(day.feed, suite): ALWAYS for day in days for suite in required}
+    new = [
+        StoredFinding(GateScope.OUTCOMES, suite, "", "", finding)
+        for (feed, suite), checked in suite_times.items()
+        if suite not in current
+        for day in days
+        if day.feed == feed
+        for finding in outdated_gates(day.span, checked & changed, feed, zone, suite)
+    ]
+    if new:
+        write_gate_findings(lake, [*read_gate_findings(lake), *new])

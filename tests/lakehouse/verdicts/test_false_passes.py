@@ -1,0 +1,147 @@
+"""A rerun, a kill, a longer period or a job without gates leaves no OK that is false."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+from deltalake import DeltaTable
+from support.estates.london_orders import (
+    INTENT,
+    MONDAY,
+    NO_AUDITS,
+    TUESDAY,
+    job,
+    puts,
+    stored,
+    topology,
+    verdicts,
+)
+from support.kills.writes import killed_after
+from support.lakes.lake_rows import stored_rows
+
+import clwl_spark as cw
+from clwl_spark.lakehouse.store.lake import Lake
+
+pytestmark = [pytest.mark.full, pytest.mark.slow]
+
+RULE, _, _ = NO_AUDITS.partition("SELECT")
+
+
+@pytest.fixture
+def lake(spark, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
+        yield opened
+
+
+def seen_after_each_commit(lake, monkeypatch, day):
+    """Return a list that gets a day's verdict at each commit, and whether a table shows harm."""
+    seen = []
+    write = Lake.replace_days
+
+    def write_and_read(self, *arguments):
+        write(self, *arguments)
+        loads = [row["messages"] for row in stored(lake, "host_load", day) if row["host"] == "LON1"]
+        shows_harm = (
+            max(loads) > 40
+            or any(row["is_harm"] for row in stored(lake, "traffic", day))
+            or any(row["severity"] == "harm" for row in stored(lake, "findings", day))
+        )
+        seen.append((verdicts(lake)[day], shows_harm))
+
+    monkeypatch.setattr(Lake, "replace_days", write_and_read)
+    return seen
+
+
+def test_no_commit_shows_ok_next_to_harm_or_a_third_verdict(lake, monkeypatch):
+    Path("intent.yml").write_text(INTENT)
+    before = job(lake, MONDAY, gates="intent.yml").verdict
+    seen = seen_after_each_commit(lake, monkeypatch, MONDAY)
+    healthy = puts(MONDAY, count=241)
+    overload = puts(MONDAY, count=242, minutes=0.5)
+    refused = pd.concat([puts(MONDAY, count=242), puts(MONDAY, "TYPO", 1)])
+    nights = (
+        (healthy, "ok"),
+        (overload, "harm"),
+        (puts(MONDAY, count=242), "ok"),
+        (refused, "harm"),
+    )
+    for rows, verdict in nights:
+        seen.clear()
+        assert job(lake, MONDAY, rows).verdict == verdict
+        assert ("ok", True) not in seen
+        assert {each for each, _ in seen} <= {before, verdict}
+        assert seen[-1] == (verdict, verdict == "harm")
+        before = verdict
+
+    outcomes = Path(lake.tables.root, "outcomes")
+    for version in range(DeltaTable(outcomes).version()):
+        files = DeltaTable(outcomes, version=version).to_pyarrow_dataset()
+        assert files.count_rows() <= len(refused), "a version has both the old and the new puts"
+
+
+def test_a_longer_period_clears_no_failure_by_diluting_it(lake):
+    def limit_audits(share):
+        audits = "sum(IF(object_name = 'AUDIT', 1, 0))"
+        query = f"SELECT 'too many' AS detail FROM messages HAVING {audits} > {share} * count(*)"  # noqa: S608
+        Path("ours.yml").write_text(RULE + query)
+
+    limit_audits(0.01)
+    job(lake, MONDAY, puts(MONDAY), puts(MONDAY, "AUDIT", 3), gates="ours.yml")
+    # Both another feed and another day dilute the share.
+    others = pd.concat([puts(MONDAY, count=100, hour=14), puts(TUESDAY, count=100)])
+    lake.load_frame(others)
+    lake.route()
+    report = lake.validate(outcomes=True, gates="ours.yml").to_json()
+    assert [x["verdict"] for x in report["results"] if x["gate"] == "no-audits"] == ["PASSED"]
+    assert any(str(MONDAY) in note for note in report["notes"])
+    assert verdicts(lake) == {MONDAY: "unknown"}
+
+    limit_audits(0.02)
+    lake.validate(outcomes=True, gates="ours.yml")
+    assert verdicts(lake) == {MONDAY: "ok"}
+
+
+def test_a_pass_is_outdated_when_its_feeds_day_changes_without_the_gate(lake):
+    Path("ours.yml").write_text(NO_AUDITS)
+    assert job(lake, MONDAY, gates="ours.yml").verdict == "ok"
+    typos = puts(MONDAY, "TYPO", 2, hour=9)
+    other = job(lake, MONDAY, typos, feed="other").to_json()
+    assert (other["verdict"], other["headline"][:6]) == ("harm", "2 of 2")
+    assert verdicts(lake) == {MONDAY: "ok"}
+
+    more = (puts(MONDAY), puts(MONDAY, "AUDIT", 3))
+    assert job(lake, MONDAY, *more).verdict == verdicts(lake)[MONDAY] == "unknown"
+    counts = {row["feed"]: (row["messages"], row["failed"]) for row in stored(lake, "verdicts")}
+    assert counts == {"orders": (243, 0), "other": (2, 2)}
+
+    Path("ours.yml").write_text(NO_AUDITS + "severities: {no-audits: off}")
+    lake.validate(outcomes=True, gates="ours.yml")
+    assert (verdicts(lake), verdicts(lake, "other")) == ({MONDAY: "ok"}, {MONDAY: "harm"})
+
+
+def test_a_killed_job_keeps_the_failed_policy_of_a_snapshot_that_is_not_the_newest(lake):
+    policy = RULE.replace("rules:", "quarantine: false\nrules:")
+    Path("policy.yml").write_text(policy + "SELECT queue FROM queues WHERE queue = 'AUDIT'")  # noqa: S608
+    tables = topology(MONDAY)
+    without_audits = tables["queues"].iloc[:2].assign(at=f"{MONDAY}T13:00Z")
+    tables["queues"] = pd.concat([tables["queues"], without_audits])
+    options = {"feed": "orders", "period": MONDAY, "as_of": "at", "time_zone": "UTC"}
+
+    with killed_after("gate_results") as kill:
+        lake.daily(tables, puts(MONDAY), gates="policy.yml", **options)
+    assert kill.happened
+    retry = lake.daily(tables, puts(MONDAY), gates="policy.yml", **options)
+    assert retry.verdict == verdicts(lake)[MONDAY] == "unknown"
+    assert [each["subject"] for each in retry.to_json()["doubts"]] == ["no-audits"]
+
+
+def test_a_job_after_an_unload_has_the_figures_of_the_whole_day(lake):
+    options = {"as_of": "at", "time_zone": "UTC"}
+    lake.load_frame(puts(MONDAY, count=2, hour=9).assign(qmgr="LON1"))
+    (first_load,) = stored_rows(Path(lake.tables.root), "messages")["load_id"].unique().to_pylist()
+    assert lake.daily(topology(MONDAY), puts(MONDAY), **options).verdict == "ok"
+    lake.unload(first_load)
+    document = lake.daily().to_json()
+    (row,) = stored(lake, "verdicts")
+    assert (document["headline"], document["progress"]["arrived"]) == (row["headline"], 240)
