@@ -10,6 +10,7 @@ import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from importlib import import_module
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
@@ -118,9 +119,9 @@ def _version_frame(spark: SparkSession) -> DataFrame:
     # A nested function is sent whole, so it also runs on an executor that lacks the package.
     def read_version(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         try:
-            from clwl_spark.version import __version__ as version  # noqa: PLC0415
+            version = import_module("clwl_spark.version").__version__
         except ImportError:
-            version = _NO_VERSION  # type: ignore[misc]
+            version = _NO_VERSION
         for _ in batches:
             yield pa.record_batch([pa.array([version]), pa.array([""])], ["version", "text"])
 

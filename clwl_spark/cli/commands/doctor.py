@@ -57,7 +57,7 @@ def is_on_platform(settings: Settings) -> bool:
 
     session = running_session()
     is_embedded = session is not None and session_engine(session) is Engine.EMBEDDED
-    return is_session_given() and not is_embedded and settings.engine != Engine.EMBEDDED
+    return is_session_given() and not is_embedded and settings.engine != Engine.EMBEDDED.value
 
 
 def _check_platform(settings: Settings) -> list[Check]:

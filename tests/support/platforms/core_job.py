@@ -143,6 +143,6 @@ if __name__ == "__main__":
         **early_time_results(session, Path.cwd()),
         **batch_results(tuesday),
         **stream_results(tuesday, Path.cwd()),
-        "doctor": cw.doctor().to_json(),
+        "doctor": cw.doctor(settings={"checkpoints": str(Path.cwd() / "tried")}).to_json(),
     }
     Path("results.json").write_text(json.dumps(results))
