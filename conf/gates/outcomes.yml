@@ -91,7 +91,7 @@ rules:
   - id: outcomes.eliminated
     title: No outcome or later hop uses a candidate that a rule eliminated.
     why: If one does, the plans and outcomes are inconsistent and explanations will be wrong.
-    remedy: Restore outcomes, hops, route_plans and route_candidates to the same point in time.
+    remedy: Restore outcomes, paths, route_plans and route_candidates to the same point in time.
     runs_on: any
     sql: |
       SELECT o.qmgr, o.object_name, o.plan_id, o.dest_qmgr, o.channel,
@@ -127,7 +127,7 @@ rules:
     # Bound messages are skipped: they follow the first message of their open or group.
     title: Every outcome matches its plan's reason code, destination and number of copies.
     why: If they differ, neither the plan nor the outcome can be trusted.
-    remedy: Restore outcomes, hops, route_plans and route_candidates to the same point in time.
+    remedy: Restore outcomes, paths, route_plans and route_candidates to the same point in time.
     runs_on: any
     sql: |
       WITH o AS (

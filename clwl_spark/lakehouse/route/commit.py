@@ -54,6 +54,7 @@ from clwl_spark.tables import (
     SAVED_STATES,
 )
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import STEP
 from clwl_spark.tables.hops import ENDING_ID, HOP, ORDINAL
 from clwl_spark.tables.timestamps import FIRST, LAST
 
@@ -168,11 +169,21 @@ def _write_references(lake: Lake, batch: RoutedBatch) -> None:
     later_hops = paths.filter((pc.field(HOP) > 1) & fails_or_sends_on)
     _write_plans(lake, batch, later_hops[c.PLAN_ID].unique().to_pylist())
     write_endings(lake, [row for row in batch.walk.endings if row[ENDING_ID] in ending_ids])
+    _write_paths(lake, paths)
 
-    # A path belongs to one snapshot, so only the IDs of these snapshots are read.
+
+def _write_paths(lake: Lake, paths: pa.Table) -> None:
+    """Add the paths that the lake lacks, and correct those that another program has changed."""
+    # A path belongs to one snapshot, so only the rows of these snapshots are read.
     snapshots = paths[c.SNAPSHOT_ID].unique().to_pylist()
-    stored = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots, names=[c.PATH_ID])
+    stored = lake.in_memory(PATHS.name, c.SNAPSHOT_ID, snapshots).cast(paths.schema)
+    stored = stored.filter(pc.is_in(stored[c.PATH_ID], paths[c.PATH_ID].combine_chunks()))
     is_stored = pc.is_in(paths[c.PATH_ID], stored[c.PATH_ID].combine_chunks())
+
+    known = paths.filter(is_stored)
+    order = [(c.PATH_ID, "ascending"), (STEP, "ascending")]
+    if not stored.sort_by(order).equals(known.sort_by(order)):
+        lake.replace(PATHS.name, known, c.PATH_ID, known[c.PATH_ID].unique().to_pylist())
     lake.append(PATHS.name, paths.filter(pc.invert(is_stored)))
     lake.backend.compact_small_files(PATHS.name)
 

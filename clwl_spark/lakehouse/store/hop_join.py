@@ -14,24 +14,24 @@ from clwl_spark.tables import columns as c
 from clwl_spark.tables.hop_view import IS_HOP_OF_PUT, SPARK_ELEMENT, hop_cells
 
 
-def hops_of(lake: DeltaTables, outcomes: DataFrame) -> DataFrame:
-    """Return the hops of some rows of `outcomes`.
+def hops_of(lake: DeltaTables, outcomes: DataFrame, *, is_part: bool) -> DataFrame:
+    """Return the hops of some rows of `outcomes`. For a part of it, only their paths are read.
 
-    Those have to be read first. A path is committed before its outcomes, so none is then missing.
+    The outcomes are read first. A path is committed before its outcomes, so none is then missing.
     """
     if is_known_empty(outcomes):
         return frame_from_rows(lake.spark, [], HOPS.schema)
     # A frame that is handed to the user shows later outcomes, so it must show later paths too.
     shows_later_rows = not (is_releasing() or lake.is_embedded) and rows_at_hand(outcomes) is None
     paths = load_if_exists(lake, PATHS.name) if shows_later_rows else None
-    if paths is None:
+    if paths is None and is_part:
         paths = read_referenced(lake, PATHS, outcomes, c.PATH_ID)
+    elif paths is None:
+        paths = lake.read_or_empty(PATHS.name)
     if is_known_empty(paths):
         return frame_from_rows(lake.spark, [], HOPS.schema)
-    return join_paths(outcomes, paths if rows_at_hand(paths) is None else broadcast(paths))
-
-
-def join_paths(outcomes: DataFrame, paths: DataFrame) -> DataFrame:
+    if rows_at_hand(paths) is not None:
+        paths = broadcast(paths)
     # The paths come first, because the embedded engine keeps the left side of a join in memory.
     rows = paths.alias("p").join(outcomes.alias("o"), F.expr(IS_HOP_OF_PUT))
     return rows.selectExpr(*hop_cells(SPARK_ELEMENT))

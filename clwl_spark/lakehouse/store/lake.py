@@ -28,7 +28,7 @@ from clwl_spark.lakehouse.store.ledger_rows import decode, encode
 from clwl_spark.lakehouse.store.local_reads import AtLeast
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.lakehouse.store.table_copies import if_few, unmatched
-from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.snapshots.table_source import TableSource, Values, select_rows
 from clwl_spark.spark.frames import count_rows, frame_from_arrow
 from clwl_spark.tables import (
@@ -170,7 +170,7 @@ class Lake(DeltaTables):
 
     def read_times(self, table: str, times: TimeRanges) -> DataFrame:
         if self._is_joined(table):
-            return hops_of(self, super().read_times(OUTCOMES.name, times))
+            return hops_of(self, super().read_times(OUTCOMES.name, times), is_part=times != ALWAYS)
         return super().read_times(table, times)
 
     def expect(self, table: str) -> None:
@@ -234,7 +234,8 @@ class Lake(DeltaTables):
         if self._is_joined(table):
             if not self.exists(table):
                 return None
-            return hops_of(self, self.read_from(OUTCOMES.name, at_least))
+            outcomes = self.read_from(OUTCOMES.name, at_least)
+            return hops_of(self, outcomes, is_part=bool(self.span or at_least))
         return super()._load_in_span(table, at_least)
 
     def count(self, table: str) -> int:

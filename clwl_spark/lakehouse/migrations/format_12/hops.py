@@ -137,7 +137,7 @@ def _convert_period(lake: Lake, times: TimeRanges, *, has_old_table: bool) -> No
     # Comparing before the commit keeps a fault from reaching the table.
     expected = _checksum(stored, FIRST_HOPS.names)
     has_same_outcomes = _checksum(rows, FIRST_HOPS.names) == expected
-    new_hops = hops_of(lake, completed)
+    new_hops = hops_of(lake, completed, is_part=True)
     has_same_hops = _checksum(new_hops, HOPS.names) == _checksum(converted.old_hops, HOPS.names)
     if not (has_same_outcomes and has_same_hops):
         raise LakeStateError(

@@ -132,11 +132,12 @@ def test_the_join_in_the_changelog_gives_the_hops_without_clwl(routed):
     assert counted(rows, rows.column_names) == counted(returned, rows.column_names)
 
 
-def test_lost_paths_are_reported_and_a_restatement_restores_them(copy):
+def test_damaged_paths_are_reported_and_a_restatement_restores_them(copy):
     (put,) = copy.tables.rows("outcomes", "put_seq", [7])
     DeltaTable(copy.tables.path("paths")).delete(f"path_id = {put['path_id']}")
+    DeltaTable(copy.tables.path("paths")).delete("hop = 2 AND object_name = 'hosted'")
     problems = {difference["what"] for difference in copy.verify_state().to_json()["differences"]}
-    assert "outcomes whose path is missing" in problems
+    assert problems >= {"outcomes whose path is missing", "rows of paths that were changed"}
     assert copy.validate(outcomes=True).to_json()["arrivals"]["unknown"]
     copy.restate(since=START)
     assert not copy.verify_state().failed
