@@ -12,7 +12,6 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import LakeStateError
 from clwl_spark.lakehouse.migrations.format_11.hop_states import (
     lacking_batches,
     later_states,
@@ -29,11 +28,10 @@ from clwl_spark.lakehouse.migrations.format_11.old_tables import (
     log_of_format_5,
     merged_rows,
 )
+from clwl_spark.lakehouse.migrations.hop_table.progress import record_missing_hops
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
-from clwl_spark.lakehouse.restate.restate import preview
-from clwl_spark.lakehouse.runs.horizon import first_put_time, horizon
+from clwl_spark.lakehouse.runs.horizon import first_put_time
 from clwl_spark.lakehouse.runs.runs import DONE, finished_runs
-from clwl_spark.lakehouse.runs.staleness import first_midnight_from, record_change, recorded_changes
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import Period
 from clwl_spark.routing.state import is_damaged
@@ -43,11 +41,10 @@ from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.tables import HOPS, OUTCOMES, REJECTED_MESSAGES, RUNS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.hops import AT_QMGR, CUT_OFF, ENDS, HOP
-from clwl_spark.tables.runs import HOP_LIMIT, RESTATES, STALE_FROM, ChangeKind
-from clwl_spark.tables.timestamps import FIRST, LAST, from_epoch_micros, to_epoch_micros
+from clwl_spark.tables.runs import HOP_LIMIT, RESTATES, STALE_FROM
+from clwl_spark.tables.timestamps import FIRST, LAST, to_epoch_micros
 
 _MESSAGE: Final = [c.QMGR, c.PUT_SEQ, c.PUT_TIME]
-_REASON: Final = "an earlier release left the later hops incomplete"
 
 
 class HopGap(NamedTuple):
@@ -123,32 +120,6 @@ def record_gaps(upgrade: Upgrade) -> None:
         for hop_lake in later_hop_lakes(lake)
     ]
     record_missing_hops(upgrade, min(starts, default=LAST))
-
-
-def record_missing_hops(upgrade: Upgrade, first_put: int) -> None:
-    """Record that the puts from a time on have to be restated; LAST = none have to."""
-    if first_put == LAST:
-        return
-    lake = upgrade.lake
-    since = max(first_put, first_put_time(lake.read(OUTCOMES.name)), first_whole_day(lake))
-    changes = recorded_changes(lake, ChangeKind.RESTATING)
-    if since == LAST or any(to_epoch_micros(change.put_time) <= since for change in changes):
-        return
-    start = from_epoch_micros(since)
-    try:
-        preview(lake, start)
-    except LakeStateError:
-        # The routing state of that time is gone, so no restatement could ever clear the record.
-        upgrade.note(f"Some hops from {start:%Y-%m-%d} on are incomplete, and cannot be restated.")
-        return
-    record_change(lake, ChangeKind.RESTATING, start, _REASON)
-    upgrade.note(f"The hops from {start:%Y-%m-%d} on are incomplete. Run `clwl restate`.")
-
-
-def first_whole_day(lake: Lake) -> int:
-    """Return the first midnight from which no message was deleted; FIRST if none was at all."""
-    oldest = horizon(lake)
-    return FIRST if oldest is None else first_midnight_from(to_epoch_micros(oldest))
 
 
 def _logged_progress(lake: Lake, log: Sequence[Row]) -> tuple[int, list[HopGap]]:

@@ -3,9 +3,6 @@
 `via` stays null, because it also tells the gates that a later hop has no stored plan.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import replace
 from operator import itemgetter
 from typing import Final
 
@@ -13,11 +10,11 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.migrations.hop_table.progress import keeping_waits
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, rewrite
 from clwl_spark.lakehouse.route.commit import write_endings
 from clwl_spark.lakehouse.store.groups import group_by_rows
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.routing.links.hops import ending_rows
@@ -25,9 +22,9 @@ from clwl_spark.routing.links.legs import LegEnding
 from clwl_spark.routing.paths.model import HARMFUL, unknown_ending
 from clwl_spark.spark.embedded import queries_released
 from clwl_spark.spark.materialize import releasing
-from clwl_spark.tables import HELD_TABLES, HOP_ENDINGS, HOPS, OUTCOMES, Table
+from clwl_spark.tables import HELD_TABLES, HOP_ENDINGS, HOPS, OUTCOMES
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.backlogs import HELD_MARKS, HELD_MESSAGES, RECORDED_RESULTS
+from clwl_spark.tables.backlogs import HELD_MESSAGES, RECORDED_RESULTS
 from clwl_spark.tables.hops import DISPOSITION, ENDING_ID, ENDS, FINAL, FIRST_PLAN_ID, HAPPENS, HOP
 from clwl_spark.tables.timestamps import DAY
 
@@ -105,23 +102,6 @@ def complete_held_messages(upgrade: Upgrade) -> None:
             rows = _with_nulls_filled(rows, stored, {c.RUN_ID: F.col(_ITS_RUN)})
             with keeping_waits(lake, table):
                 rewrite(lake, table, rows, times)
-
-
-@contextmanager
-def keeping_waits(lake: Lake, table: Table) -> Iterator[None]:
-    """Keep a commit to a table from making the held messages look out of date.
-
-    They would be followed again, under newer rules. That is also all that a kill in between does.
-    """
-    mark = read_mark(lake, HELD_MARKS)
-    if table.name not in mark.versions:
-        yield
-        return
-    pending = mark.only([table]).outdated(lake)
-    yield
-    versions = {**mark.versions, **current_versions(lake, [table])}
-    renewed = replace(mark, versions=versions, pending=pending, number=mark.number + 1)
-    write_mark(lake, HELD_MARKS, renewed)
 
 
 def _first_puts(lake: Lake, times: TimeRanges) -> DataFrame:

@@ -2,7 +2,7 @@
 
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.migrations.format_11.hop_progress import first_whole_day
+from clwl_spark.lakehouse.migrations.hop_table.progress import first_whole_day
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.runs.horizon import first_put_time
 from clwl_spark.lakehouse.runs.staleness import record_stale

@@ -21,8 +21,8 @@ from clwl_spark.errors import TopologyError
 from clwl_spark.lakehouse.coverage.captures import whole_snapshots
 from clwl_spark.lakehouse.ingest.revisions import Revisions, start_of
 from clwl_spark.lakehouse.migrations.format_11.faults import record_fault
-from clwl_spark.lakehouse.migrations.format_11.hop_progress import first_whole_day
 from clwl_spark.lakehouse.migrations.format_11.runs import has_first_edition, release_of
+from clwl_spark.lakehouse.migrations.hop_table.progress import first_whole_day
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, require_row_count
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.stored_snapshots.write import SnapshotRow, snapshot_frame, write_topology

@@ -22,7 +22,7 @@ from clwl_spark.lakehouse.migrations.format_11 import (
     timelines,
     validations,
 )
-from clwl_spark.lakehouse.migrations.format_12 import hops
+from clwl_spark.lakehouse.migrations.hop_table import steps as hops
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 

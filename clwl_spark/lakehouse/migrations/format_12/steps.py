@@ -5,13 +5,13 @@ from typing import Final
 from clwl_spark.lakehouse.maintenance.creation import upgrade_tables
 from clwl_spark.lakehouse.migrations.format_11.ledger import stop_earlier_expiry
 from clwl_spark.lakehouse.migrations.format_12 import (
-    hops,
     intent,
     old_counts,
     old_findings,
     published,
     sources,
 )
+from clwl_spark.lakehouse.migrations.hop_table import steps as hops
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 
 

@@ -15,7 +15,7 @@ from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
 from clwl_spark.errors import LakeStateError
-from clwl_spark.lakehouse.migrations.format_12 import hops as migration
+from clwl_spark.lakehouse.migrations.hop_table import steps as migration
 from clwl_spark.lakehouse.store.creation import create_in_folder
 from clwl_spark.tables import HOP_RESULTS, HOPS, MESSAGES, OUTCOMES
 from clwl_spark.tables.routing import FIRST_HOPS, OPTIONS

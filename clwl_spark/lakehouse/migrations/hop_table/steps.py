@@ -18,9 +18,8 @@ from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
 from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
-from clwl_spark.lakehouse.migrations.format_11.hop_progress import record_missing_hops
-from clwl_spark.lakehouse.migrations.format_11.hop_rows import keeping_waits
-from clwl_spark.lakehouse.migrations.format_12.hop_paths import convert
+from clwl_spark.lakehouse.migrations.hop_table.paths import convert
+from clwl_spark.lakehouse.migrations.hop_table.progress import keeping_waits, record_missing_hops
 from clwl_spark.lakehouse.migrations.replaced import record_replaced
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, require_row_count
 from clwl_spark.lakehouse.runs.horizon import first_put_time
