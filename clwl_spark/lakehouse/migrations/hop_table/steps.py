@@ -31,7 +31,7 @@ from clwl_spark.lakehouse.store.local_writes import CommitOptions, commit, needs
 from clwl_spark.lakehouse.store.marks import current_versions, read_mark, write_mark
 from clwl_spark.lakehouse.store.ownership import require_creatable
 from clwl_spark.lakehouse.store.protocol import open_table, open_to_write
-from clwl_spark.lakehouse.store.spark_tables import load_table, replace_frame
+from clwl_spark.lakehouse.store.spark_tables import BUILT_IN_CATALOG, load_table, replace_frame
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.views.stored import create_hops_view, is_view
 from clwl_spark.mq.text.lists import other_than
@@ -258,7 +258,9 @@ def _move_aside(upgrade: Upgrade) -> None:
 
 def _rename_in_catalog(upgrade: Upgrade) -> None:
     lake = upgrade.lake
-    statement = f"ALTER TABLE {lake.sql_name(HOPS.name)} RENAME TO {lake.sql_name(_REPLACED_HOPS)}"
+    # Spark's own catalog rejects its name in the target.
+    target = lake.sql_name(_REPLACED_HOPS).removeprefix(f"`{BUILT_IN_CATALOG}`.")
+    statement = f"ALTER TABLE {lake.sql_name(HOPS.name)} RENAME TO {target}"
     try:
         try:
             lake.spark.sql(statement)
