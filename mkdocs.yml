@@ -49,20 +49,22 @@ nav:
   - Home: index.md
   - Main path:
       - Getting started: start.md
-      - Tutorial: tutorial.md
-      - Route a DataFrame: how-to/transform.md
-      - Run the daily job: how-to/pipeline.md
-      - Load messages: how-to/load-messages.md
-      - Act on the nightly verdict: how-to/verdicts.md
-      - Query from Python and SQL: how-to/python-and-sql.md
-      - Add quality gates: how-to/validate.md
+      - Run the nightly job: how-to/pipeline.md
+      - When a night is red: how-to/verdicts.md
       - Check the balance and the load: how-to/balance.md
-      - Keep the intent through a month: how-to/intent.md
-      - Deploy: how-to/deploy.md
+      - Query from Python and SQL: how-to/python-and-sql.md
+  - Understand the answers:
+      - Tutorial: tutorial.md
       - How MQ chooses: concepts/how-mq-chooses.md
       - Gateways: concepts/gateways.md
       - Limitations and supported versions: limitations.md
+  - Extend the job:
+      - Load messages: how-to/load-messages.md
+      - Add quality gates: how-to/validate.md
+      - Keep the intent through a month: how-to/intent.md
+      - Route a DataFrame: how-to/transform.md
   - Operate a lake:
+      - Deploy: how-to/deploy.md
       - Maintain, monitor and recover: how-to/maintain.md
       - Use your Great Expectations project: how-to/great-expectations.md
       - Performance and sizing: performance.md
@@ -91,6 +93,7 @@ nav:
       - Commands: reference/commands.md
       - Settings: reference/settings.md
       - Gates: reference/gates.md
+      - Assertions: reference/assertions.md
       - Rules: reference/rules.md
       - Reason codes and values: reference/reasons.md
       - Input limits: reference/limits.md

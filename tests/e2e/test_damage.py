@@ -179,7 +179,7 @@ COULD_BE_HEALTHY = {
     # A sender can stop early.
     *product(["feed files", "feed frames"], ["puts"], ["cut"], ["part"]),
 }
-"""The manual lists these in how-to/verdicts.md."""
+"""The manual lists these in reference/lakes.md."""
 SAMPLE = {
     ("frames", "definitions", "drop", "part"),
     ("frames", "status", "drop", "part"),
