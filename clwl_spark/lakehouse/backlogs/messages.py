@@ -23,7 +23,7 @@ from clwl_spark.lakehouse.backlogs.task import (
     unpack_slices,
 )
 from clwl_spark.lakehouse.backlogs.task_input import KEY, OWN_COLUMNS, PUT
-from clwl_spark.lakehouse.counts.recount import put_key
+from clwl_spark.lakehouse.counts.sums import put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.spark.conf import broadcast, with_settings

@@ -16,7 +16,7 @@ from clwl_spark.lakehouse.backlogs.channels import DOWN
 from clwl_spark.lakehouse.backlogs.corrections.records import after_new_records
 from clwl_spark.lakehouse.backlogs.rows import SETTLED_AT, in_microseconds
 from clwl_spark.lakehouse.counts.held import all_held_counts
-from clwl_spark.lakehouse.counts.recount import sum_counts
+from clwl_spark.lakehouse.counts.sums import sum_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Mark, read_mark
 from clwl_spark.lakehouse.store.sizing import sized_for

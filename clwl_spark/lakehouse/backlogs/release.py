@@ -51,7 +51,7 @@ from clwl_spark.lakehouse.backlogs.routes import RouteCatalog, plan_privately
 from clwl_spark.lakehouse.backlogs.rows import ENDINGS
 from clwl_spark.lakehouse.backlogs.task import PATH_ROWS
 from clwl_spark.lakehouse.counts.held import count_held, held_counts
-from clwl_spark.lakehouse.counts.recount import single_counts, sum_counts, whole_buckets
+from clwl_spark.lakehouse.counts.sums import single_counts, sum_counts, whole_buckets
 from clwl_spark.lakehouse.route.commit import write_endings
 from clwl_spark.lakehouse.route.hops.coverage import hop_limit
 from clwl_spark.lakehouse.route.last_walk import take_plans

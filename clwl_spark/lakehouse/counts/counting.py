@@ -5,8 +5,9 @@ changed it so that it no longer is that path's first hop. It then gets a path of
 row has the hop number OUTCOME_HOP.
 """
 
-from collections.abc import Iterable, Sequence
-from functools import reduce
+from collections.abc import Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache, reduce
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -16,11 +17,12 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.recount import put_key, single_counts
+from clwl_spark.lakehouse.counts.stored import buckets_beyond
+from clwl_spark.lakehouse.counts.sums import put_key, single_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import current_versions
 from clwl_spark.lakehouse.store.sizing import are_few, sized_for
-from clwl_spark.lakehouse.store.time_ranges import TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.uncounted import COUNTED_TABLES
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.text.lists import among, other_than
@@ -30,7 +32,6 @@ from clwl_spark.routing.planning.plan_ids import spark_hash
 from clwl_spark.rows import Row, group_by, pick
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import is_known_empty, to_arrow
-from clwl_spark.spark.materialize import once_per_block
 from clwl_spark.tables import OUTCOMES, PATHS, ROUTE_PLANS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import (
@@ -56,6 +57,8 @@ from clwl_spark.tables.published import FINAL_COUNTS
 
 _SCHEMA: Final = FINAL_COUNTS.arrow(FINAL_COUNTS.names)
 _PATH_SCHEMA: Final = PATHS.arrow(PATHS.names)
+_MAX_KEPT_ROWS: Final = 200_000
+_MAX_KEPT_PARTS: Final = 8
 _MESSAGE: Final = "message_key"
 _IS_COPY: Final = "is_copy"
 _DECIDED: Final = (Evidence.CONFIRMED.value, Evidence.CORRECTED.value)
@@ -75,28 +78,70 @@ class Counted(NamedTuple):
     new_paths: pa.Table
 
 
+_NOTHING: Final = Counted(_SCHEMA.empty_table(), _PATH_SCHEMA.empty_table())
+
+
+@dataclass
+class _Kept:
+    """What has been counted in one state of a lake's tables.
+
+    Attributes:
+        whole: some whole buckets, and their counts.
+        parts: the counts of the last few requests for parts of buckets.
+    """
+
+    whole: tuple[TimeRanges, Counted] = (NEVER, _NOTHING)
+    parts: dict[TimeRanges, Counted] = field(default_factory=dict)
+
+    def count_parts(self, lake: Lake, times: TimeRanges) -> Counted:
+        counted = self.parts.get(times) or _count(lake, times, None)
+        self.parts = dict([*self.parts.items()][-_MAX_KEPT_PARTS:]) | {times: counted}
+        return counted
+
+
+@lru_cache(maxsize=1)
+def _kept_for(_state: Hashable) -> _Kept:
+    return _Kept()
+
+
 def count_messages(lake: Lake, times: TimeRanges, condition: Column | None = None) -> Counted:
     """Count the messages of some put times, or only those whose outcomes meet a condition."""
     if not times or condition is not None or lake.leaves_out_puts or not lake.is_stored:
         return _count(lake, times, condition)
+    versions = current_versions(lake, COUNTED_TABLES)
+    if not versions[OUTCOMES.name].table_id:
+        return _count(lake, times, None)
 
-    # A job asks for the same puts, or for some days of them, in several steps.
-    versions = current_versions(lake, COUNTED_TABLES).values()
-    key = (Counted, lake.root, lake_zone(lake), *versions)
-    known: dict[TimeRanges, Counted] = once_per_block(key, dict)
-    for known_times, counted in known.items():
-        if times == known_times:
-            return counted
-        if times == times.rounded(BUCKET) and not times & ~known_times:
-            return counted._replace(counts=counted.counts.filter(times.arrow_condition))
-    known[times] = _count(lake, times, None)
-    return known[times]
+    # A command's summary and its publishing ask about the same puts, each for its own period.
+    kept = _kept_for((lake.root, lake_zone(lake), *versions.values()))
+    if (~times).rounded(BUCKET) == ALWAYS:  # No bucket is whole.
+        return kept.count_parts(lake, times)
+    known_times, known = kept.whole
+    buckets = times.rounded(BUCKET)
+    if buckets & ~known_times:
+        known = _combined(known, _count(lake, buckets & ~known_times, None))
+        if known.counts.num_rows <= _MAX_KEPT_ROWS:
+            kept.whole = (known_times | buckets, known)
+
+    counts = known.counts.filter(buckets.arrow_condition)
+    cut = buckets_beyond(counts, times)
+    if not cut:
+        return known._replace(counts=counts)
+    whole = known._replace(counts=counts.filter(~cut.arrow_condition))
+    return _combined(whole, kept.count_parts(lake, cut & times))
+
+
+def _combined(first: Counted, second: Counted) -> Counted:
+    """Join the counts of different buckets. Both can have the same new path."""
+    counts = in_time_order(pa.concat_tables([first.counts, second.counts]))
+    is_known = pc.field(PATH_ID).isin(first.new_paths[PATH_ID].combine_chunks())
+    return Counted(counts, pa.concat_tables([first.new_paths, second.new_paths.filter(~is_known)]))
 
 
 def _count(lake: Lake, times: TimeRanges, condition: Column | None) -> Counted:
     outcomes = lake.read_times(OUTCOMES.name, times)
     if not times or is_known_empty(outcomes):
-        return Counted(_SCHEMA.empty_table(), _PATH_SCHEMA.empty_table())
+        return _NOTHING
     # A put without a time is rejected, so only another program can have routed one.
     outcomes = outcomes.dropna(subset=[c.PUT_TIME])
     if condition is not None:

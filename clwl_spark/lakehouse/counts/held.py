@@ -13,13 +13,13 @@ from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import LakeStateError
-from clwl_spark.lakehouse.counts.recount import (
+from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.counts.sums import (
     put_key,
     single_counts,
     substitute,
     sum_counts,
 )
-from clwl_spark.lakehouse.counts.stored import stored_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Version, read_mark
 from clwl_spark.lakehouse.store.uncounted import uncounted_times

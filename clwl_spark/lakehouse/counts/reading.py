@@ -24,8 +24,8 @@ from clwl_spark.lakehouse.counts.held import (
     has_held,
     without_delay,
 )
-from clwl_spark.lakehouse.counts.recount import bucket_start, sum_counts
 from clwl_spark.lakehouse.counts.stored import stored_counts
+from clwl_spark.lakehouse.counts.sums import bucket_start, sum_counts
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.lookups import read_referenced

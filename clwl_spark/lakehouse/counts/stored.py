@@ -36,25 +36,31 @@ def stored_counts(lake: Lake, outdated: TimeRanges) -> StoredCounts:
     if cut:  # A bucket can still be used if all of its puts are in the period.
         key = (lake.root, *current_versions(lake, [FINAL_COUNTS]).values(), period, cut)
         cut_counts = lake.read_times(FINAL_COUNTS.name, cut)
-        cut = once_per_block(key, lambda: _buckets_beyond(cut_counts, period))
+        cut = once_per_block(key, lambda: buckets_beyond(_extremes(cut_counts), period))
     unusable = (outdated | cut) & period.rounded(BUCKET)
     if unusable and not is_known_empty(counts):
         counts = counts.where((~unusable).condition)
     return StoredCounts(counts, unusable & period)
 
 
-def _buckets_beyond(counts: DataFrame, period: TimeRanges) -> TimeRanges:
-    """Return the buckets in which some counts have puts outside a period."""
+def _extremes(counts: DataFrame) -> pa.Table:
+    """Return at least the first and the last put of each bucket in some counts."""
     rows = rows_at_hand(counts)
-    if rows is None:
-        extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
-        rows = to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
+    if rows is not None:
+        return rows
+    extremes = (F.min(FIRST_PUT).alias(FIRST_PUT), F.max(LAST_PUT).alias(LAST_PUT))
+    return to_arrow(counts.groupBy(c.PUT_TIME).agg(*extremes))
+
+
+def buckets_beyond(rows: pa.Table, period: TimeRanges) -> TimeRanges:
+    """Return the buckets in which some rows of counts have puts outside a period."""
     bounds = rows.group_by(c.PUT_TIME).aggregate([(FIRST_PUT, "min"), (LAST_PUT, "max")])
     first_puts = bounds[f"{FIRST_PUT}_min"].cast(pa.int64()).to_pylist()
     last_puts = bounds[f"{LAST_PUT}_max"].cast(pa.int64()).to_pylist()
-    beyond = NEVER
-    for first_put, last_put in zip(first_puts, last_puts, strict=True):
-        used = TimeRanges.of([(first_put, last_put + 1)])
-        if used & ~period:
-            beyond |= used
-    return beyond.rounded(BUCKET)
+    outside = ~period
+    used = (
+        TimeRanges.of([(first, last + 1)])
+        for first, last in zip(first_puts, last_puts, strict=True)
+    )
+    beyond = [times.ranges[0] for times in used if times & outside]
+    return TimeRanges.of(beyond).rounded(BUCKET)

@@ -25,7 +25,6 @@ from numpy.typing import NDArray
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.later_plans import PUT, hop_request
 from clwl_spark.lakehouse.maintenance.replay import (
     ANSWER,
     ORDER,
@@ -36,6 +35,7 @@ from clwl_spark.lakehouse.maintenance.replay import (
     encode_outcomes,
     replay_outcomes,
 )
+from clwl_spark.lakehouse.route.hops.replanning import PUT, hop_request
 from clwl_spark.lakehouse.runs.progress import BATCH
 from clwl_spark.lakehouse.runs.staleness import credible_until
 from clwl_spark.lakehouse.store.groups import group_by_rows

@@ -31,7 +31,7 @@ from clwl_spark.lakehouse.answers.stretches import Stretches, stretch_rows, stre
 from clwl_spark.lakehouse.answers.traffic import host_load_rows, traffic_rows
 from clwl_spark.lakehouse.backlogs.progress import outdated_waits
 from clwl_spark.lakehouse.context import Context
-from clwl_spark.lakehouse.counts.recount import bucket_start
+from clwl_spark.lakehouse.counts.sums import bucket_start
 from clwl_spark.lakehouse.derived import refresh_endings
 from clwl_spark.lakehouse.findings.marks import mark_days_due
 from clwl_spark.lakehouse.publish.passes import withdraw_passes

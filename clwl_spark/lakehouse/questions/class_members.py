@@ -8,7 +8,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.answers.final_counts import with_paths
 from clwl_spark.lakehouse.answers.traffic import traffic_rows
 from clwl_spark.lakehouse.counts.counting import count_messages
-from clwl_spark.lakehouse.counts.recount import substitute
+from clwl_spark.lakehouse.counts.sums import substitute
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.mq.text.lists import among

@@ -23,7 +23,7 @@ from clwl_spark.lakehouse.backlogs.corrections.model import MAX_SKEW
 from clwl_spark.lakehouse.backlogs.corrections.records import is_on_dead_letter_queue
 from clwl_spark.lakehouse.counts.covered_period import period_of
 from clwl_spark.lakehouse.counts.reading import Counts, read_counts
-from clwl_spark.lakehouse.counts.recount import bucket_start
+from clwl_spark.lakehouse.counts.sums import bucket_start
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
 from clwl_spark.lakehouse.summary.doubt import Doubt, DoubtKind, ToleratedDoubt

@@ -27,7 +27,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.lakehouse.backlogs.routes import plan_privately
 from clwl_spark.lakehouse.counts.held import has_held, held_counts
-from clwl_spark.lakehouse.counts.recount import put_key
+from clwl_spark.lakehouse.counts.sums import put_key
 from clwl_spark.lakehouse.events.differences import (
     CapturePair,
     Difference,

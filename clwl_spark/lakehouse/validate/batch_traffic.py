@@ -12,7 +12,7 @@ from clwl_spark.lakehouse.answers.traffic import ends_of_outcomes, with_judgemen
 from clwl_spark.lakehouse.counts.counting import count_messages
 from clwl_spark.lakehouse.counts.path_ids import with_path_ids
 from clwl_spark.lakehouse.counts.reading import Counts
-from clwl_spark.lakehouse.counts.recount import put_key
+from clwl_spark.lakehouse.counts.sums import put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS
 from clwl_spark.lakehouse.store.zone import lake_zone

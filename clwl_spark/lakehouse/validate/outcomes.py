@@ -36,7 +36,7 @@ from clwl_spark.lakehouse.counts.reading import (
     weighted_columns,
     with_unit_weight,
 )
-from clwl_spark.lakehouse.counts.recount import substitute
+from clwl_spark.lakehouse.counts.sums import substitute
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.staleness import stale_causes
 from clwl_spark.lakehouse.store.lake import Lake

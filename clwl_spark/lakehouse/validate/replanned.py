@@ -12,8 +12,8 @@ import pyarrow.compute as pc
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.later_plans import PUT, replan_hops
 from clwl_spark.lakehouse.counts.reading import Counts
+from clwl_spark.lakehouse.route.hops.replanning import PUT, replan_hops
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import ALWAYS, TimeRanges
 from clwl_spark.mq.vocabulary import DefBind, ObjectType, Via

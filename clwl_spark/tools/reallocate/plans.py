@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.lakehouse.backlogs.routes import PlannedRoutes, RouteTable, ineligible_reason
-from clwl_spark.lakehouse.counts.later_plans import replan_hops
+from clwl_spark.lakehouse.route.hops.replanning import replan_hops
 from clwl_spark.mq.algorithm.resolution import Request
 from clwl_spark.mq.algorithm.rules import rule_numbers_in_order
 from clwl_spark.mq.text.lists import among

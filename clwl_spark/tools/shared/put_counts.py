@@ -9,7 +9,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.context import TRAFFIC_TABLES, Context
-from clwl_spark.lakehouse.counts.recount import length_class
+from clwl_spark.lakehouse.counts.sums import length_class
 from clwl_spark.mq.algorithm.resolution import REQUEST, Request
 from clwl_spark.mq.vocabulary import Bind, Persistence
 from clwl_spark.routing.arrow_rows import as_tuples

@@ -29,7 +29,7 @@ from pyspark.sql import functions as F
 
 from clwl_spark.cli.screen.wording import on_qmgr
 from clwl_spark.errors import UsageError
-from clwl_spark.lakehouse.counts.later_plans import replan_hops
+from clwl_spark.lakehouse.route.hops.replanning import replan_hops
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.mq.text.lists import among

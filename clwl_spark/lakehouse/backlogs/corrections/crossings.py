@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.channels import Crossings
 from clwl_spark.lakehouse.backlogs.corrections.model import BETWEEN_FIELDS, BETWEEN_PUTS, MAX_SKEW
 from clwl_spark.lakehouse.counts.held import all_held_counts
-from clwl_spark.lakehouse.counts.recount import bucket_start
+from clwl_spark.lakehouse.counts.sums import bucket_start
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import END, TimeRanges
 from clwl_spark.spark.frames import is_known_empty

@@ -44,7 +44,7 @@ from clwl_spark.lakehouse.backlogs.rows import (
     read_endings,
     rows_by_path,
 )
-from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.counts.sums import bucket_start, put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.routing.links.hops import HopReader, limits_exceeded, paths_by_snapshot

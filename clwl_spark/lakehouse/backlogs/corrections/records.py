@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.backlogs.corrections.model import (
     MAX_TRANSIT,
     RecordedPut,
 )
-from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.counts.sums import bucket_start, put_key
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.marks import Mark
 from clwl_spark.lakehouse.store.time_ranges import END, NEVER, TimeRanges
@@ -216,7 +216,7 @@ def _distinct_puts(lake: Lake, times: TimeRanges) -> DataFrame:
     # A message has these columns only if it was loaded from MQ's record of a successful put.
     is_accepted = F.isnotnull(c.RECORDED_QMGR) | F.isnotnull(c.RECORDED_CONTEXT)
     names = (c.QMGR, c.PUT_TIME, c.OBJECT_NAME, *_FIRST_RECORD, *OPTIONS)
-    # Rejected duplicates share a key. As in `recount`, the greatest options apply.
+    # Rejected duplicates share a key. The greatest options apply.
     puts = lake.read_times(MESSAGES.name, times).groupBy(put_key().alias(PUT_KEY))
     return puts.agg(
         F.max(_origin_key(c.QMGR, c.PUT_TIME)).alias(_ORIGIN),

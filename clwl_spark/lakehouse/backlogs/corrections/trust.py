@@ -15,7 +15,7 @@ from pyspark.sql import functions as F
 from clwl_spark.lakehouse.backlogs.corrections.records import PUT_KEY, has_records
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, stored_ending
 from clwl_spark.lakehouse.counts.reading import Counts
-from clwl_spark.lakehouse.counts.recount import put_key
+from clwl_spark.lakehouse.counts.sums import put_key
 from clwl_spark.routing.paths.model import StoredCause
 from clwl_spark.rows import Row
 from clwl_spark.spark.frames import is_known_empty

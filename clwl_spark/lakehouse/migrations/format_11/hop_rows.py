@@ -9,7 +9,7 @@ from typing import Final
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.counts.sums import bucket_start, put_key
 from clwl_spark.lakehouse.migrations.hop_table.progress import keeping_waits
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade, rewrite
 from clwl_spark.lakehouse.route.commit import write_endings

@@ -11,7 +11,7 @@ from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.path_ids import with_path_ids
-from clwl_spark.lakehouse.counts.recount import put_key, substitute
+from clwl_spark.lakehouse.counts.sums import put_key, substitute
 from clwl_spark.mq.vocabulary import Bind
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import HOPS, PATHS

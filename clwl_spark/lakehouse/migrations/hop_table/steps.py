@@ -17,7 +17,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from clwl_spark.errors import EngineError, LakeStateError
-from clwl_spark.lakehouse.counts.recount import bucket_start, put_key
+from clwl_spark.lakehouse.counts.sums import bucket_start, put_key
 from clwl_spark.lakehouse.migrations.hop_table.paths import convert
 from clwl_spark.lakehouse.migrations.hop_table.progress import keeping_waits, record_missing_hops
 from clwl_spark.lakehouse.migrations.replaced import record_replaced

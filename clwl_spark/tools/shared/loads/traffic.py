@@ -10,7 +10,7 @@ import numpy as np
 from pyspark.sql import Column, DataFrame
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.recount import length_class
+from clwl_spark.lakehouse.counts.sums import length_class
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.zone import lake_zone

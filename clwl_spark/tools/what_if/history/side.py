@@ -27,8 +27,7 @@ from clwl_spark.lakehouse.backlogs.rows import ENDINGS
 from clwl_spark.lakehouse.counts.dispositions import DispositionCounts, EndingCount, sum_hops
 from clwl_spark.lakehouse.counts.held import without_delay
 from clwl_spark.lakehouse.counts.reading import weighted_paths, with_held_paths
-from clwl_spark.lakehouse.counts.recount import sum_counts
-from clwl_spark.lakehouse.counts.walked import COUNTED_SCHEMA, PathCounter
+from clwl_spark.lakehouse.counts.sums import sum_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.routing.intake.user_frame import UserFrame
 from clwl_spark.routing.options import RouteOptions
@@ -53,6 +52,7 @@ from clwl_spark.tools.shared.replayer import Replayer
 from clwl_spark.tools.what_if.history.depths import Stays, list_stays
 from clwl_spark.tools.what_if.history.extent import WITHIN, Extent
 from clwl_spark.tools.what_if.history.series import Series, Stage
+from clwl_spark.tools.what_if.history.walk_counts import COUNTED_SCHEMA, PathCounter
 
 _RUN_ID: Final = "what-if"
 _PART: Final = c.APPLICATION

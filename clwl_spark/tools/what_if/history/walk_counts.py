@@ -1,22 +1,17 @@
-"""Count a walk's messages by path and time, in the tasks that hold its blocks."""
+"""Count a replay's messages by path and time, in the tasks that hold the blocks of its walk."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from datetime import UTC, tzinfo
 from typing import Final
 
 import numpy as np
 import pyarrow as pa
-from pyspark.sql import DataFrame
-from pyspark.sql import functions as F
 
 from clwl_spark.routing.arrow_rows import columns_of
 from clwl_spark.routing.results.hop_rows import WalkedBlock
 from clwl_spark.routing.results.output import ANSWERS, DATA
 from clwl_spark.routing.results.paths import WalkPaths
 from clwl_spark.routing.transport.blocks import PAYLOAD
-from clwl_spark.spark.frames import to_arrow
-from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.counts import (
     BUCKET,
@@ -34,8 +29,6 @@ from clwl_spark.tables.counts import (
     TOTALS,
     WEIGHT,
 )
-from clwl_spark.tables.days import to_local
-from clwl_spark.tables.timestamps import DAY
 
 _CODES: Final = "codes"
 COUNTED_SCHEMA: Final = COUNTS.arrow(COUNTS.names).append(pa.field(_CODES, pa.binary()))
@@ -47,7 +40,6 @@ class PathCounter:
 
     legs: pa.Table
     run_id: str
-    zone: tzinfo = UTC
 
     def count(self, blocks: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield each block's counts, with COUNTED_SCHEMA."""
@@ -74,28 +66,19 @@ class PathCounter:
         columns = columns_of(sums)
         for name, values in by_sequence.items():
             columns[name] = values.take(sums[_CODES])
-        buckets, bucket_of_row = np.unique(sums[c.PUT_TIME].to_numpy(), return_inverse=True)
-        days = [to_local(int(bucket), self.zone) // DAY for bucket in buckets]
-        columns[PUT_DATE] = np.array(days, np.int32)[bucket_of_row]
+        columns[PUT_DATE] = pa.nulls(sums.num_rows)  # A replay is not divided into days.
         columns[c.RUN_ID] = pa.repeat(self.run_id, sums.num_rows)
         return pa.table(columns).select(COUNTED_SCHEMA.names).cast(COUNTED_SCHEMA)
 
-    def combine(self, counted: DataFrame | pa.Table) -> tuple[pa.Table, DataFrame | pa.Table]:
+    def combine(self, counted: pa.Table) -> tuple[pa.Table, pa.Table]:
         """Turn the results of `count` into rows of `paths`, and their counts.
 
         Several blocks can have counts for the same path and time, and these are added up.
         """
-        # A query and an Arrow table are summed alike. Each sum keeps one sequence of its path, as
-        # _CODES.
         totals = {**TOTALS, _CODES: "min"}
-        if isinstance(counted, DataFrame):
-            sums = (F.call_function(total, name).alias(name) for name, total in totals.items())
-            counted = checkpoint(counted.groupBy(*COUNT_KEY).agg(*sums))
-            examples = to_arrow(counted.groupBy(PATH_ID).agg(F.min(_CODES)))
-        else:
-            groups = counted.group_by(COUNT_KEY, use_threads=False)
-            counted = groups.aggregate([*totals.items()]).rename_columns(COUNTED_SCHEMA.names)
-            examples = counted.group_by(PATH_ID).aggregate([(_CODES, "min")])
+        groups = counted.group_by(COUNT_KEY, use_threads=False)
+        counted = groups.aggregate([*totals.items()]).rename_columns(COUNTED_SCHEMA.names)
+        examples = counted.group_by(PATH_ID).aggregate([(_CODES, "min")])
         # Any one sequence of a path gives its rows.
         _path_ids, sequences = examples.columns
         paths = WalkPaths(self.legs).rows(sequences.to_pylist())
