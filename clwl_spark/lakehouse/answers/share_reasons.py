@@ -264,9 +264,10 @@ def _is_from_balancing(own: Received, totals: Received, share: float, deviation:
 
     A share can be near its weight by chance, or because there are few messages.
     """
-    unbalanced = totals.bound + totals.rerouted
-    if 2 * unbalanced > totals.sums[_ROUTED]:
+    if 2 * totals.bound > totals.sums[_ROUTED]:
         return False
+    # A gateway balances the messages that reach it after a wait too, so only a skew counts.
+    unbalanced = totals.bound + totals.rerouted
     is_visible = deviation >= max(1, _TOLERANCE * totals.messages)
     return not is_visible or 2 * abs(own.bound + own.rerouted - share * unbalanced) < deviation
 

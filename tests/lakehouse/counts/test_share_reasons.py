@@ -25,7 +25,8 @@ EVEN = SimpleNamespace(
         ((50, 49, 0), (50, 49, 0), "bound"),
         ((3, 2, 0), (0, 0, 0), "bound"),
         ((7, 0, 2), (3, 0, 0), "moved"),
-        ((20, 0, 20), (20, 0, 20), "moved"),
+        ((3, 0, 3), (0, 0, 0), "moved"),
+        ((20, 0, 20), (20, 0, 20), "weights"),
     ],
 )
 def test_the_weights_explain_only_what_the_balancing_chose(of_a, of_b, kind):
