@@ -5,6 +5,7 @@ the embedded engine if it is installed, or else in a new session of the same JVM
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass
 from functools import partial
@@ -26,6 +27,7 @@ from clwl_spark.spark.conf import (
 from clwl_spark.spark.frames import frame_from_arrow, to_arrow
 from clwl_spark.spark.helper_process import Callback, HelperError, has_helper, run_in_helper
 from clwl_spark.spark.internals import has_jvm
+from clwl_spark.spark.session_copies import session_copy
 
 _Result = TypeVar("_Result")
 
@@ -63,6 +65,15 @@ def run_privately(
                 return Context().run(job, spark, fetch)
     except _TooLargeError:
         pass  # Only the source's own session can do the work.
+    return work(source)
+
+
+def run_in_session_copy(work: Callable[[TableSource], _Result], source: TableSource) -> _Result:
+    """As `run_privately`, for work that needs the session's views, functions and settings."""
+    with session_copy(source.spark) as spark, suppress(_TooLargeError):
+        if spark is not source.spark:
+            fetch = partial(_fetch, source)
+            return Context().run(_with_fetched_tables, work, source.root, spark, fetch)
     return work(source)
 
 

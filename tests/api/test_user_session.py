@@ -10,6 +10,7 @@ from pyspark.sql.conf import RuntimeConfig
 from pyspark.sql.streaming import StreamingQueryListener
 from structlog.testing import capture_logs
 from support.kills.writes import watching_writes
+from support.platforms.spark_jobs import counting_jobs
 
 import clwl_spark as cw
 from clwl_spark.snapshots import private_source
@@ -48,6 +49,24 @@ def test_no_setting_changes(spark, lake_root, monkeypatch, helper):
     assert destinations(outcomes) == ["ONE", "TWO", "ONE"]
     assert not changed
     assert SparkSession.getActiveSession() is spark
+
+
+def without_banned_hosts(destinations):
+    banned = destinations.sparkSession.table("clwl_banned")
+    return destinations.join(banned, "dest_qmgr", "left_anti")
+
+
+@pytest.mark.slow
+def test_an_exit_sees_the_sessions_views_and_planning_stays_cheap(spark, lake_root):
+    user = spark.newSession()
+    user.conf.set("spark.sql.adaptive.enabled", "true")
+    user.sql("CREATE TEMPORARY VIEW clwl_banned AS SELECT 'ONE' AS dest_qmgr")
+    topology = cw.lake(lake_root, spark=user).topology()
+    exit_function = f"{__name__}:without_banned_hosts"
+    with counting_jobs(user) as jobs:
+        outcomes = cw.route(puts(user, 3), topology, hops=0, exit_function=exit_function)
+    assert destinations(outcomes) == ["TWO"] * 3
+    assert jobs.total() <= 30
 
 
 class Started(StreamingQueryListener):
