@@ -51,6 +51,7 @@ DRIVER_ROWS: Final = 1_000_000
 
 _CLEANUP: Final[ContextVar[ExitStack | None]] = ContextVar("cleanup", default=None)
 """What the innermost `releasing` block frees. It has no frames, so the JVM can free them sooner."""
+_OUTERMOST: Final[ContextVar[ExitStack | None]] = ContextVar("outermost", default=None)
 _RESULTS: Final[WeakKeyDictionary[ExitStack, dict[Hashable, Any]]] = WeakKeyDictionary()
 
 _IS_KEPT: Final = "_clwl_kept"
@@ -156,13 +157,19 @@ def releasing() -> Iterator[None]:
     """
     with ExitStack() as cleanup, scratch_released():
         cleanup.callback(_CLEANUP.reset, _CLEANUP.set(cleanup))
+        cleanup.callback(_OUTERMOST.reset, _OUTERMOST.set(_OUTERMOST.get() or cleanup))
         cleanup.callback(clear_is_empty_cache)
         yield
 
 
-def once_per_block(key: Hashable, compute: Callable[[], Result]) -> Result:
-    """Compute a value once within `releasing`. The key must name the table versions it reads."""
-    block = _CLEANUP.get()
+def once_per_block(
+    key: Hashable, compute: Callable[[], Result], *, outermost: bool = False
+) -> Result:
+    """Compute a value once within `releasing`. The key must name the table versions it reads.
+
+    A value without frames can outlive the innermost block, and be kept for the `outermost` one.
+    """
+    block = (_OUTERMOST if outermost else _CLEANUP).get()
     if block is None:
         return compute()
     results: dict[Hashable, Result] = _RESULTS.setdefault(block, {})

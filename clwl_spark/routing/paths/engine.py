@@ -289,7 +289,8 @@ class Paths:
         ]
         topology = snapshot.topology_for(requests)
         # The steps use each other's rows several times, so a lazy plan would multiply in size.
-        matched = find_subscribers(unmatched, topology, topology.keep(len(requests)))
+        with topology.planning(len(requests)):
+            matched = find_subscribers(unmatched, topology, topology.keep(len(requests)))
         for arrival in unmatched:
             self.subscribers[arrival] = matched.get(arrival, [])
 

@@ -56,14 +56,14 @@ class KnownPlans:
 
 
 def known_plans(snapshot: Snapshot, rule_set: RuleSet) -> KnownPlans | None:
-    """Return the plans that the current `releasing` block shares; None if none can be shared."""
+    """Return the plans that the current command shares; None if none can be shared."""
     # An exit may answer differently each time, and a simulated change rarely occurs twice.
     if rule_set.exit_function or snapshot.unedited is not snapshot or not is_releasing():
         return None
     tables = snapshot.memo.get("planning columns", lambda: _planning_tables(snapshot))
     if tables is None:
         return None
-    by_basis = once_per_block("known plans", lambda: Memo(_MAX_TOPOLOGIES))
+    by_basis = once_per_block("known plans", lambda: Memo(_MAX_TOPOLOGIES), outermost=True)
     return by_basis.get(_Basis(rule_set, tables), KnownPlans)
 
 

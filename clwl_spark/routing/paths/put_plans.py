@@ -218,8 +218,10 @@ def replan_with_statuses(
     if not variants:
         return []
     keep = materializer_for(len(variants))
-    draft = _draft_variants(variants, snapshot, keep)
-    replanned = list(_apply_rules(Planner(draft.topology, rules, keep), draft))
+    topology = snapshot.topology_for({_request_for_plan(original) for original, _ in variants})
+    with topology.planning(len(variants)):
+        draft = _draft_variants(variants, topology, keep)
+        replanned = list(_apply_rules(Planner(topology, rules, keep), draft))
 
     # The drafts had their position as their ID. Restore the order, and then the real IDs.
     replanned.sort(key=lambda planned: planned.plan[c.PLAN_ID])
@@ -230,7 +232,7 @@ def replan_with_statuses(
 
 
 def _draft_variants(
-    variants: Sequence[tuple[PutPlan, Statuses]], snapshot: Snapshot, keep: Materialize
+    variants: Sequence[tuple[PutPlan, Statuses]], topology: TopologyFrames, keep: Materialize
 ) -> DraftPlans:
     # A plan with candidates has resolved its name, so any failure came from the rules.
     without_failure = {c.REASON: 0, c.FAILED_STEP: None, c.FAILED_OBJECT: ""}
@@ -243,7 +245,7 @@ def _draft_variants(
         for (dest_qmgr, channel), status in statuses.items():
             status_edits.append((position, dest_qmgr, channel, status))
 
-    spark = snapshot.spark
+    spark = topology.queues.sparkSession
     originals = {_request_for_plan(original): original for original, _ in variants}
     original_candidates = (row for original in originals.values() for row in original.candidates)
     candidates = patch_candidates(
@@ -253,7 +255,6 @@ def _draft_variants(
     )
     sender_names = {(request.snapshot_id, request.qmgr) for request in originals}
     senders = frame_from_rows(spark, sender_names, f"{c.SNAPSHOT_ID} string, {VIEWER} string")
-    topology = snapshot.topology_for(originals)
     drafts = frame_from_rows(spark, plans, ROUTE_PLANS.schema).drop("choices")
     return DraftPlans(drafts, keep(candidates), keep(describe_viewers(senders, topology)), topology)
 
