@@ -12,10 +12,11 @@ from clwl_spark.lakehouse.store.periods import file_bounds
 from clwl_spark.lakehouse.store.protocol import files_reaching
 from clwl_spark.lakehouse.store.time_ranges import TimeRanges
 from clwl_spark.lakehouse.store.uncounted import uncounted_times
+from clwl_spark.snapshots.table_source import TableSource
 from clwl_spark.spark.conf import ONE_JOB_ROWS, in_one_task, tuned_for
 from clwl_spark.spark.frames import count_rows
 from clwl_spark.spark.java_errors import Py4JJavaError
-from clwl_spark.tables import OUTCOMES, Table
+from clwl_spark.tables import OBSERVED_ROUTES, OUTCOMES, ROUTED, Table
 from clwl_spark.tables.counts import BUCKET
 from clwl_spark.tables.published import FINAL_COUNTS
 
@@ -52,6 +53,23 @@ def sized_for_counts(lake: Lake, *others: Table) -> AbstractContextManager[None]
     # Where the stored counts are out of date, the queries have to count the outcomes.
     source = OUTCOMES if uncounted_times(lake) & period else FINAL_COUNTS
     return sized_for(lake, [source, *others], period)
+
+
+def sized_for_lake(source: TableSource) -> AbstractContextManager[None]:
+    """Tune Spark for a command that may read anything in a lake. This takes no query."""
+    lake = Lake.of(source)
+    if lake.is_embedded or lake.memory is not None:
+        return nullcontext()
+    total_bytes = 0
+    try:
+        for table in filter(lake.exists, (*ROUTED, OBSERVED_ROUTES.name)):
+            size = lake.backend.size(table)
+            if size is None:
+                return nullcontext()
+            total_bytes += size.total_bytes
+    except (PySparkException, Py4JJavaError):  # The command may not need this table.
+        return nullcontext()
+    return tuned_for(lake.spark, total_bytes / _BYTES_PER_ROW)
 
 
 def _estimate_rows(lake: Lake, table: str, times: TimeRanges) -> float:

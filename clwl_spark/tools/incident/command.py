@@ -61,6 +61,7 @@ class IncidentOptions(Options):
 
 def run(context: Context, options: IncidentOptions) -> Incident:
     """Return why a queue's messages changed route in a period, which are stuck, and what to do."""
+    from clwl_spark.lakehouse.store.sizing import sized_for_lake
     from clwl_spark.lakehouse.summary.doubt import assess
     from clwl_spark.routing.paths.verdicts import Verdict
     from clwl_spark.tables.findings import FindingKind
@@ -72,8 +73,9 @@ def run(context: Context, options: IncidentOptions) -> Incident:
     from clwl_spark.tools.shared.published_findings import findings_during
 
     puts = PutFilter(options.object_name, options.qmgr, options.object_type)
-    question = resolve_question(context.lake, puts, options.since, options.until)
-    found = investigate_incident(context.lake, question, context.routed_rule_set())
+    with sized_for_lake(context.lake):
+        question = resolve_question(context.lake, puts, options.since, options.until)
+        found = investigate_incident(context.lake, question, context.routed_rule_set())
     # Without --until, the incident ends at the last routed put, but later ones may be missing.
     until = optional_datetime(question.until)
     period = TimeSpan.including(from_epoch_micros(question.since), until)

@@ -53,9 +53,11 @@ class ReportOptions(PeriodOptions):
 
 def run(context: Context, options: ReportOptions) -> ReportResult:
     """Write an HTML report on the routed messages as report.html in the --out folder."""
+    from clwl_spark.lakehouse.store.sizing import sized_for_lake
     from clwl_spark.tools.report.write import write_report
 
-    return write_report(context.during(options.span_in(context.zone)), options.out, sweeps=True)
+    with sized_for_lake(context.source):
+        return write_report(context.during(options.span_in(context.zone)), options.out, sweeps=True)
 
 
 def show(_context: Context, _options: ReportOptions, result: ReportResult) -> TextParts:

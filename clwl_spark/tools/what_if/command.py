@@ -227,11 +227,13 @@ def _exit_code(_options: WhatIfOptions, result: WhatIf | SweepResult) -> int:
 
 def run(context: Context, options: WhatIfOptions) -> WhatIf:
     """Compare where messages end up before and after a simulated change. Nothing is written."""
+    from clwl_spark.lakehouse.store.sizing import sized_for_lake
     from clwl_spark.tools.what_if.simulate import simulate_change
 
     check = _assertion_check(context, options)
     puts = options.put_volumes()
-    return simulate_change(context, options.proposal(), puts, options.method, check)
+    with sized_for_lake(context.source):
+        return simulate_change(context, options.proposal(), puts, options.method, check)
 
 
 def show(context: Context, options: WhatIfOptions, result: WhatIf) -> TextParts:
