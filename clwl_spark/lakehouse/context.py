@@ -122,7 +122,7 @@ class Context:
         """Return the result of `compute`, cached in long-lived use until a given table changes.
 
         Threads that ask for the same key at once share one computation. The least recently used
-        results are dropped. Nothing is kept for a lake whose versions only Spark can read.
+        results are dropped. Nothing is kept if a table shows no versions.
         """
         versions = table_states(self.source, tables) if self.is_long_lived else None
         if versions is None or self.lake.leaves_out_puts:

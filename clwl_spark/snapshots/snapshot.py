@@ -421,6 +421,8 @@ class Snapshot(TableSource):
             self.memo.get("checked", self._check_keys)
 
     def _check_keys(self) -> None:
+        # Whoever checks a snapshot goes on to follow puts through it, which takes all its tables.
+        self.source.read_together(CONTENT)
         # Building the DataFrames takes far longer than counting the keys of rows in memory.
         for table in TOPOLOGY_DEFAULTS:
             rows = self.held(table)

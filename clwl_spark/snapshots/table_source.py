@@ -65,6 +65,9 @@ class TableSource(ABC):
     def look_again(self) -> None:  # noqa: B027  (only a lake has other writers)
         """Make the next reads see all that other writers have committed, even within a step."""
 
+    def read_together(self, tables: Iterable[str]) -> None:  # noqa: B027  (as above)
+        """Announce that these small tables are read next, in case one query can fetch them all."""
+
     @property
     def is_embedded(self) -> bool:
         return is_embedded(self.spark)
@@ -118,6 +121,8 @@ class TableSource(ABC):
 
     def tables_of(self, snapshot_id: str, tables: Iterable[str]) -> dict[str, pa.Table]:
         """Read a snapshot's rows of some tables into Arrow, by table."""
+        tables = list(tables)
+        self.read_together(tables)
         return {table: self.in_memory(table, c.SNAPSHOT_ID, [snapshot_id]) for table in tables}
 
     def is_known_without(self, table: str, column: str, values: Values) -> bool:

@@ -155,12 +155,14 @@ class DeltaVersion(NamedTuple):
     Attributes:
         millis: the commit's time. Copies of a table can reach the same number by other commits.
         size: the number of data files and their bytes; None if it takes a job to find out.
+        created_millis: when the table was created; None if its log does not say.
     """
 
     table_id: str
     number: int
     millis: int
     size: tuple[int, int] | None
+    created_millis: int | None = None
 
 
 def newest_delta_version(
@@ -231,7 +233,10 @@ def _version_of(snapshot: Any) -> DeltaVersion | None:
     if checksum.isDefined():
         totals = checksum.get()
         size = (totals.numFiles(), totals.tableSizeBytes())
-    return DeltaVersion(snapshot.metadata().id(), number, snapshot.timestamp(), size)
+    metadata = snapshot.metadata()
+    created = metadata.createdTime()
+    created_millis = created.get() if created.isDefined() else None
+    return DeltaVersion(metadata.id(), number, snapshot.timestamp(), size, created_millis)
 
 
 @contextmanager

@@ -18,7 +18,7 @@ from clwl_spark.lakehouse.route.run import WRITTEN
 from clwl_spark.lakehouse.runs.progress import mark_before
 from clwl_spark.lakehouse.runs.runs import is_running, newest_run, run_after, verified_mark
 from clwl_spark.lakehouse.store.delta_log import Offsets
-from clwl_spark.lakehouse.store.history import has_changes_after, may_add_rows_after, table_versions
+from clwl_spark.lakehouse.store.history import has_changes_after, may_add_rows_after
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.maintenance import Permission, TableUpkeep
 from clwl_spark.lakehouse.store.table_maintenance import maintain_table
@@ -179,9 +179,10 @@ def table_permission(lake: Lake, table: str) -> Permission:
 
 
 def _permission_of_readers(lake: Lake, table: str) -> Permission:
-    # A stream knows its source by Delta's table ID, which is unknown if only Spark can read it.
-    (identity,) = table_versions(lake, [table]) or [None]
-    streams = [stream for stream in followers(lake) if identity and stream.table_id == identity[0]]
+    streams = followers(lake)
+    # A stream knows its source by Delta's table ID.
+    identity = lake.backend.identity(table) if streams else None
+    streams = [stream for stream in streams if identity and stream.table_id == identity[0]]
     # Routing's own progress is taken from `runs`, which also covers the embedded engine.
     versions = [stream.version for stream in streams if not stream.name.startswith(ROUTER_PREFIXES)]
     if table == MESSAGES.name:
@@ -285,11 +286,12 @@ def maintain(lake: Lake, keep: timedelta, *, dry_run: bool, on_progress: OnProgr
         lake.commit_ledger(rewrites=True)
 
     reports = []
-    for done, name in enumerate(tables):
-        on_progress("tables", done, len(tables))
-        reports.append(
-            maintain_table(lake, name, table_permission(lake, name), keep, dry_run=dry_run)
-        )
+    with lake.deferring_commits():
+        for done, name in enumerate(tables):
+            on_progress("tables", done, len(tables))
+            reports.append(
+                maintain_table(lake, name, table_permission(lake, name), keep, dry_run=dry_run)
+            )
     on_progress("tables", len(tables), len(tables))
     folders = [] if is_running(lake) else _deletable_checkpoints(lake, reports, keep)
     freed = sum(

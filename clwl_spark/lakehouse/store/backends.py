@@ -5,8 +5,9 @@ the common minimum and `DeltaRsBackend` adds to it. `Lake` chooses the writer of
 (`local_writes` or `spark_tables`), because a local table can have features that need Spark.
 """
 
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import ClassVar, Final, NamedTuple
+from typing import ClassVar, Final, NamedTuple, TypeVar
 
 from deltalake import DeltaTable
 from deltalake.exceptions import DeltaError
@@ -15,6 +16,7 @@ from pyspark.sql import SparkSession
 from clwl_spark.lakehouse.store import local_reads
 from clwl_spark.lakehouse.store.commits import mark_transaction, why_unwritable
 from clwl_spark.lakehouse.store.creation import delta_table, has_log
+from clwl_spark.lakehouse.store.looks import seen_answer
 from clwl_spark.lakehouse.store.maintenance import compact_in_passing
 from clwl_spark.lakehouse.store.mirror import Mirror, open_mirror
 from clwl_spark.lakehouse.store.protocol import (
@@ -22,6 +24,7 @@ from clwl_spark.lakehouse.store.protocol import (
     Transaction,
     add_actions,
     has_unsafe_name,
+    log_state,
     newest_transaction,
     open_table,
     unknown_features,
@@ -45,6 +48,8 @@ from clwl_spark.spark.filesystem.locations import is_store, is_uri
 from clwl_spark.tables import TABLES
 
 # ruff: noqa: ARG002  (Spark's answers often do not depend on the arguments)
+
+_Answer = TypeVar("_Answer")
 
 _FILES_TO_COMPACT: Final = 24
 _SMALL_FILE_BYTES: Final = 2**16
@@ -72,15 +77,23 @@ class SparkBackend:
     shows_files: ClassVar[bool] = False
     needs_jobs: ClassVar[bool] = True
 
+    def look(self, table: str, question: str, ask: Callable[[], _Answer]) -> _Answer:
+        """Ask the catalog about a table, unless the job has done so since `look_again`."""
+        # Spark's streams read what other programs append at any time, so it must be seen at once.
+        if table not in TABLES or TABLES[table].by_anyone:
+            return ask()
+        return seen_answer((self.lake.root, self.lake.name_of(table), question), ask)
+
     def mirror(self, table: str) -> Mirror | None:
         """Return the driver's copy of a table's newest version, if it can have one."""
-        return open_mirror(self.lake, table)
+        return self.look(table, "mirror", lambda: open_mirror(self.lake, table))
 
     def copy(self, table: str) -> TableCopy | None:
         """Return what Spark has read of a table's newest version; None if it has no versions."""
         if self.is_known_absent(table):
             return None
-        return current_copy(self.lake.spark, self.lake.sql_name(table))
+        name = self.lake.sql_name(table)
+        return self.look(table, "copy", lambda: current_copy(self.lake.spark, name))
 
     def open_log(self, table: str) -> DeltaTable | None:
         """Return a table's log, only for reading; None if it is missing or needs a Spark job."""
@@ -105,11 +118,14 @@ class SparkBackend:
 
     def has_table(self, table: str) -> bool:
         """Return whether a Delta table exists, even if its rows cannot be read."""
-        return bool(self.mirror(table)) or load_if_exists(self.lake, table) is not None
+        return bool(self.mirror(table)) or self.look(
+            table, "has table", lambda: load_if_exists(self.lake, table) is not None
+        )
 
     def is_known_absent(self, table: str) -> bool:
         """Return whether a table certainly does not exist, without trying to read it."""
-        return is_still_missing(self.lake.spark, self.lake.sql_name(table))
+        name = self.lake.sql_name(table)
+        return self.look(table, "absent", lambda: is_still_missing(self.lake.spark, name))
 
     def identity(self, table: str) -> tuple[str, int] | None:
         """Return Delta's ID of a table, and its newest version; None if it cannot be opened."""
@@ -124,6 +140,23 @@ class SparkBackend:
             return None
         detail = table_detail(self.lake.spark, self.lake.sql_name(table))
         return detail.id, self.lake.version(table)
+
+    def state(self, table: str) -> Hashable:
+        """Return a value that changes with each commit to a table; None if it is missing.
+
+        It has more than the `identity`: copies of a table have its ID, and can reach the same
+        version by other commits.
+
+        Raises:
+            DeltaError: the table shows no versions.
+        """
+        if mirror := self.mirror(table):
+            return mirror.state
+        if copy := self.copy(table):
+            return copy.version.table_id, copy.version.number, copy.version.millis
+        if self.has_table(table):
+            raise DeltaError(f"table {table} shows no versions")
+        return None
 
     def streams_from_start(self, table: str, *, is_early: bool) -> bool:
         """Return whether a stream can read the table commit by commit, from version 0.
@@ -225,6 +258,14 @@ class DeltaRsBackend(SparkBackend):
             return identity_of(self.lake.path(table))
         except (DeltaError, OSError):
             return None
+
+    def state(self, table: str) -> Hashable:
+        folder = self.lake.path(table)
+        identity = identity_of(folder)
+        if identity is None:
+            return None
+        table_id, version = identity
+        return table_id, version, *log_state(folder, version)
 
     def newest_transaction(self, table: str, application: str) -> int:
         folder = self.lake.path(table)

@@ -18,7 +18,7 @@ Terms:
 
 import os
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
 from functools import cached_property, partial
@@ -28,10 +28,17 @@ from typing import Any, Final, Self, TypeVar
 import pyarrow as pa
 from deltalake import DeltaTable
 from pyarrow.dataset import Dataset
+from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 
-from clwl_spark.errors import EngineError, LakeStateError, MissingLakeError, UsageError
+from clwl_spark.errors import (
+    EngineError,
+    LakeStateError,
+    MissingColumnsError,
+    MissingLakeError,
+    UsageError,
+)
 from clwl_spark.lakehouse.store import local_reads
 from clwl_spark.lakehouse.store.backends import DeltaRsBackend, SparkBackend
 from clwl_spark.lakehouse.store.commits import DataFile, commit_files
@@ -103,6 +110,7 @@ from clwl_spark.lakehouse.store.spark_tables import (
 )
 from clwl_spark.lakehouse.store.stored_changes import (
     StoredChange,
+    patch_rows,
     patches_leading_to,
     timeline_patches,
     with_patches,
@@ -112,6 +120,7 @@ from clwl_spark.lakehouse.store.table_copies import (
     TableCopy,
     after_replace,
     collect_if_few,
+    fill_copies,
     if_few,
     is_known_table,
     is_known_without_files,
@@ -136,6 +145,7 @@ from clwl_spark.spark.frames import (
     with_rows,
 )
 from clwl_spark.spark.internals import default_file_system
+from clwl_spark.spark.java_errors import Py4JJavaError
 from clwl_spark.spark.materialize import DRIVER_ROWS, is_releasing, rows_in_files
 from clwl_spark.spark.parallel import run_parallel
 from clwl_spark.tables import SNAPSHOT_CHANGES, SNAPSHOT_CONTENT, SNAPSHOTS, TABLES, Table
@@ -318,8 +328,7 @@ class DeltaTables(WritableSource):
 
     def remembering_looks(self) -> AbstractContextManager[None]:
         """Return a context in which reads reuse what was seen of the logs, until `look_again`."""
-        # This is only safe with delta-rs, because Spark's commits would go unnoticed.
-        return remembering_looks() if self.uses_delta_rs else nullcontext()
+        return remembering_looks()
 
     def look_again(self) -> None:
         """Make the next read of each table see all commits that have been made until now."""
@@ -341,10 +350,14 @@ class DeltaTables(WritableSource):
             return True
         if self.backend.is_known_absent(table):
             return False
-        # Asking the catalog is cheaper than loading the table, but it can only confirm a table.
-        if not self.uses_delta_rs and is_known_table(self.spark, self.sql_name(table)):
-            return True
-        return self._load(table) is not None
+        if self.uses_delta_rs:
+            return self._load(table) is not None
+
+        def ask_spark() -> bool:
+            # Asking the catalog is cheaper than loading the table, but it can only confirm a table.
+            return is_known_table(self.spark, self.sql_name(table)) or self._load(table) is not None
+
+        return self.backend.look(table, "exists", ask_spark)
 
     def owns(self, table: Table) -> bool:
         """Return whether the lake has a table, and not just a user's table of that name."""
@@ -489,11 +502,17 @@ class DeltaTables(WritableSource):
         """
         selected = self._selected_patches(table, column, values)
         if selected:
-            timeline = patches_leading_to(selected, self.patches().values())
-            snapshot_ids = [patch.snapshot_id for patch in timeline]
-            changes = self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, snapshot_ids)
+            changes, timeline = self._changes_leading_to(selected)
             frame = with_patches(frame, TABLES[table], selected, changes, timeline)
         return where_in(frame, column, values)
+
+    def _changes_leading_to(
+        self, patches: Sequence[StoredChange]
+    ) -> tuple[pa.Table, list[StoredChange]]:
+        """Return the rows of `snapshot_changes` that some patches need, and whose they are."""
+        timeline = patches_leading_to(patches, self.patches().values())
+        snapshot_ids = [patch.snapshot_id for patch in timeline]
+        return self.in_memory(SNAPSHOT_CHANGES.name, c.SNAPSHOT_ID, snapshot_ids), timeline
 
     def few_in_memory(
         self,
@@ -519,11 +538,40 @@ class DeltaTables(WritableSource):
         rows = None
         if (files := self.dataset(table, column, values)) is not None:
             rows = local_reads.scan(self.path(table), files, columns, (column, values), most)
-        # Patches are only rebuilt as a DataFrame.
-        elif not (self.uses_delta_rs or self._selected_patches(table, column, values)):
+        elif patches := self._selected_patches(table, column, values):
+            # A filter on another column needs every patch, so it is left to a query.
+            if column == c.SNAPSHOT_ID:
+                rebuilt = self._few_with_patches(table, patches, values)
+                rows = None if rebuilt is None else rebuilt.select(columns)
+        elif not self.uses_delta_rs:
             kept = self._read_small_or_empty(table, column, values)
             rows = None if kept is None else select_rows(kept, column, values).select(columns)
         return if_few(rows, most)
+
+    def _few_with_patches(
+        self, table: str, patches: Sequence[StoredChange], snapshot_ids: Values
+    ) -> pa.Table | None:
+        """Return the rows of some snapshots, which include `patches`; None if they are many."""
+        whole_ids = {*map(str, snapshot_ids)} - {patch.snapshot_id for patch in patches}
+        stored_ids = sorted(whole_ids | {patch.root for patch in patches})
+        stored = self.few_in_memory(table, c.SNAPSHOT_ID, stored_ids, MAX_ROWS // len(patches))
+        if stored is None:
+            return None
+        rebuilt = patch_rows(stored, TABLES[table], patches, *self._changes_leading_to(patches))
+        return pa.concat_tables([select_rows(stored, c.SNAPSHOT_ID, list(whole_ids)), *rebuilt])
+
+    def read_together(self, tables: Iterable[str]) -> None:
+        if self.is_local:
+            return
+        # A table that cannot be read is left to the caller's own read, which may never come.
+        with suppress(PySparkException, Py4JJavaError, MissingColumnsError):
+            loads = {
+                copy: partial(self._load_by_spark, table)
+                for table in tables
+                if not (self.is_in_ledger(table) or self.backend.mirror(table))
+                and (copy := self._copy(table))
+            }
+            fill_copies(self.spark, loads)
 
     def reads_directly(self, table: str, column: str = "", values: Values = ()) -> bool:
         """Return whether Arrow can read the selected rows from a table's files, without Spark."""
@@ -586,7 +634,7 @@ class DeltaTables(WritableSource):
         """
         if not self.uses_delta_rs:
             return None
-        # Only a DataFrame applies the lake's period, or rebuilds patches.
+        # The files have neither the lake's period nor the rows of patches.
         if self._is_limited(table) or self._selected_patches(table, column, values):
             return None
         schema = self.declared_schema(table)
@@ -676,6 +724,7 @@ class DeltaTables(WritableSource):
         rows = self._copied_rows(table, copy)
         are_few = rows is not None and rows.num_rows <= SMALL_ROWS
         # The rows are of that version only if no commit came while they were read.
+        self.look_again()
         return rows if are_few and self._copy(table) is copy else None
 
     def frame_as_of(self, table: str, version: int) -> DataFrame:
@@ -900,7 +949,7 @@ class DeltaTables(WritableSource):
             files = files_reaching(mirror.delta, at_least, before)
             return self._load_files(table, mirror, files)
 
-        frame = load_if_exists(self, table)
+        frame = None if self.backend.is_known_absent(table) else load_if_exists(self, table)
         if (
             frame is not None
             and may_fix_rows
@@ -920,8 +969,11 @@ class DeltaTables(WritableSource):
         require_creatable(self, tables)
 
         def create_one(table: Table) -> Creation:
-            with explaining_ddl_errors(self, table.name):
-                return self._create_or_upgrade(table)
+            try:
+                with explaining_ddl_errors(self, table.name):
+                    return self._create_or_upgrade(table)
+            finally:
+                self.look_again()
 
         return run_parallel(self.spark, create_one, tables)
 
@@ -1202,6 +1254,7 @@ class DeltaTables(WritableSource):
         if not written_ids.issubset(snapshot_ids) or not self.exists(table):
             return False
 
+        self.look_again()  # The rows that are checked must not be older than this version.
         version_before = self.version(table)
         if not self.is_known_without(table, c.SNAPSHOT_ID, snapshot_ids):
             return False

@@ -1,15 +1,13 @@
 """The versions and commits of a lake's tables: from their logs, or else from Spark's history."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Sequence
 from datetime import UTC, datetime
-from functools import partial
 from typing import Any, Final
 
 from deltalake.exceptions import DeltaError
 from pyspark.errors import PySparkException
 from pyspark.sql import Row, SparkSession
 
-from clwl_spark.lakehouse.store.backends import identity_of
 from clwl_spark.lakehouse.store.creation import commit_file
 from clwl_spark.lakehouse.store.delta_log import (
     Commit,
@@ -21,7 +19,6 @@ from clwl_spark.lakehouse.store.delta_log import (
 )
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_reads import commit_actions
-from clwl_spark.lakehouse.store.protocol import log_state
 from clwl_spark.lakehouse.store.table_copies import table_detail, table_history
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.snapshots.table_source import TableSource
@@ -122,47 +119,25 @@ def history_rows(spark: SparkSession, name: str, versions: range, limit: int) ->
     return []
 
 
-Versions = tuple[tuple[str, int] | None, ...]
-"""(Delta's ID, version) of each table; None = no such table.
-
-The ID distinguishes a table from another one that was created at the same location.
-"""
-
-States = tuple[tuple[object, ...] | None, ...]
-"""As `Versions`, with a fingerprint that distinguishes the logs of two copies of a table."""
-
-
-def table_versions(lake: Lake, tables: Iterable[str]) -> Versions | None:
-    """Return each Delta table's ID and newest version; None if that would need Spark."""
-    if not lake.uses_delta_rs:
-        return None
-    try:
-        return tuple(identity_of(lake.path(lake.holder_of(table))) for table in tables)
-    except (DeltaError, OSError):
-        return None
+States = tuple[Hashable, ...]
+"""For each table, a value that changes with its rows; None = no such table."""
 
 
 def table_states(source: TableSource, tables: Sequence[str]) -> States | None:
-    """Return each Delta table's ID, version and log fingerprint; None if that needs Spark.
+    """Return the key under which an answer from some tables may be cached; None if there is none.
 
-    Caches need the fingerprint: copies of a table have its ID, and can reach the same version by
-    other commits.
+    There is none for a view, or for a table whose versions the user may not see.
     """
     if isinstance(source, Snapshot):  # It is a view of another source, whose versions apply.
         return table_states(source.source, tables)
     if not isinstance(source, Lake) or not source.is_stored:  # Tables in memory never change.
         return (None,) * len(tables)
-    versions = table_versions(source, tables)
-    return versions and tuple(map(partial(_table_state, source), tables, versions))
-
-
-def _table_state(
-    lake: Lake, table: str, identity: tuple[str, int] | None
-) -> tuple[object, ...] | None:
-    """Add the log's fingerprint to a table's ID and version. A missing table stays None."""
-    if identity is None:
+    try:
+        return tuple(
+            source.ledger_state(table)
+            if source.is_in_ledger(table)
+            else source.backend.state(source.holder_of(table))
+            for table in tables
+        )
+    except (DeltaError, OSError, PySparkException, Py4JJavaError):
         return None
-    if lake.is_in_ledger(table):
-        return lake.ledger_state(table)
-    table_id, version = identity
-    return (table_id, version, *log_state(lake.path(lake.holder_of(table)), version))

@@ -139,6 +139,8 @@ class Lake(DeltaTables):
         """
         if self.memory is not None:
             return None
+        if is_fresh:
+            self.look_again()
         with self._ledger.lock:
             if is_fresh or self._ledger.property(name) is None:
                 self._ledger.refresh(self)

@@ -4,8 +4,8 @@ Spark needs a job to replay a Delta log, and another to list the files for each 
 of the log is copied to a temporary folder, and delta-rs reads it there. Files are fetched through
 the session's own file systems, with its credentials. Nothing is ever written this way.
 
-Each use first looks for the next commit, so another writer's is seen at once. Whatever is unusual
-or fails is left to Spark, which then reads the table or reports the error.
+Each use first looks for the next commit, as far as `looks` has not just done so. Whatever is
+unusual or fails is left to Spark, which then reads the table or reports the error.
 
 Source: "Delta Transaction Log Protocol": delta log entries, checkpoints, last checkpoint file.
 """
@@ -14,6 +14,7 @@ import json
 import shutil
 import tempfile
 import threading
+from collections.abc import Hashable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -29,6 +30,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from clwl_spark.lakehouse.store.creation import LOG
 from clwl_spark.lakehouse.store.local_reads import frame_schema
+from clwl_spark.lakehouse.store.looks import look_again
 from clwl_spark.lakehouse.store.protocol import (
     MAX_CACHED_TABLES,
     add_actions,
@@ -121,6 +123,11 @@ class Mirror:
                 return cls(DeltaTable(log.folder, version), log, commit, fingerprint, next_commit)
             commit = next_commit
             version += 1
+
+    @property
+    def state(self) -> Hashable:
+        """What distinguishes this version from any other, even of a copy of the table."""
+        return str(self.delta.metadata().id), self.delta.version(), self._fingerprint
 
     def updated(self) -> "Mirror | None":
         """Return the table's newest version; None if its log has to be copied again."""
@@ -258,6 +265,7 @@ class _TableFolder:
             mirror = Mirror.read(log, log.first_version)
         if mirror is self._mirror:  # This version has already been checked.
             return mirror
+        look_again()  # The other tables must not seem older than this version.
         # Writer features count too: with some, a coordinator has commits that the log still lacks.
         delta = mirror.delta
         partition_columns = delta.metadata().partition_columns

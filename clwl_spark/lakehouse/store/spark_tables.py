@@ -7,7 +7,7 @@ write to the driver's copy of a small table too, so that Spark need not read it 
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from functools import partial
 from typing import Final, Protocol, TypeVar
 
@@ -19,6 +19,7 @@ from pyspark.sql import functions as F
 from clwl_spark.errors import CONFIGURE_DELTA, LakeStateError, MissingSchemaError, UsageError
 from clwl_spark.lakehouse.store.creation import NO_DELETION_VECTORS, create_statement
 from clwl_spark.lakehouse.store.delta_log import classify_history_row
+from clwl_spark.lakehouse.store.looks import look_again
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.lakehouse.store.table_copies import (
     RECENT_COMMITS,
@@ -265,11 +266,15 @@ def _retry_after_conflicts(write: Callable[[_Argument], object], argument: _Argu
             return
 
 
-def write_settings(spark: SparkSession) -> AbstractContextManager[None]:
-    """Temporarily apply the Spark settings for Delta writes, such as microsecond timestamps."""
-    return with_settings(
-        spark, {**TIMESTAMPS_AS_MICROS, **_NO_SESSION_TRANSACTION, **small_log_settings(spark)}
-    )
+@contextmanager
+def write_settings(spark: SparkSession) -> Iterator[None]:
+    """Apply the Spark settings for a Delta write, and let the next reads see its commit."""
+    settings = {**TIMESTAMPS_AS_MICROS, **_NO_SESSION_TRANSACTION, **small_log_settings(spark)}
+    try:
+        with with_settings(spark, settings):
+            yield
+    finally:
+        look_again()  # A write that raises may have committed.
 
 
 @contextmanager

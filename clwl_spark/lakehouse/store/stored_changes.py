@@ -7,7 +7,7 @@ most one such successor, so a root's snapshots form a line.
 A snapshot that is stored as changes is called a *patch*.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Final
@@ -17,8 +17,9 @@ import pyarrow.compute as pc
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.store.table_copies import unmatched
 from clwl_spark.mq.text.lists import other_than
-from clwl_spark.snapshots.table_source import column_tuples
+from clwl_spark.snapshots.table_source import column_tuples, select_rows, with_snapshot_id
 from clwl_spark.spark.conf import broadcast
 from clwl_spark.spark.frames import frame_from_arrow, frame_from_rows
 from clwl_spark.tables import Table
@@ -95,8 +96,8 @@ def with_patches(
     Grain: that of the table, before and after.
     """
     spark = stored.sparkSession
-    patch_rows = [(patch.snapshot_id, patch.root, patch.place) for patch in selected]
-    patches = broadcast(frame_from_rows(spark, patch_rows, _PATCHES))
+    places = [(patch.snapshot_id, patch.root, patch.place) for patch in selected]
+    patches = broadcast(frame_from_rows(spark, places, _PATCHES))
 
     # Each selected snapshot starts as a copy of its root.
     roots = sorted({patch.root for patch in selected})
@@ -107,6 +108,28 @@ def with_patches(
     if edits.num_rows:
         rows = _apply_edits(rows, table, frame_from_arrow(spark, edits), patches)
     return stored.unionByName(rows.select(*stored.columns))
+
+
+def patch_rows(
+    stored: pa.Table,
+    table: Table,
+    selected: Sequence[StoredChange],
+    changes: pa.Table,
+    line: Iterable[StoredChange],
+) -> Iterator[pa.Table]:
+    """Yield the rebuilt rows of each `selected` patch. This is `with_patches` for few rows."""
+    edits = _changed_rows(table, changes, line)
+    keys = other_than(table.keys, c.SNAPSHOT_ID)
+    for patch in selected:
+        rows = select_rows(stored, c.SNAPSHOT_ID, [patch.root])
+        is_in_force = (pc.field(_FIRST) <= patch.place) & (pc.field(_END) > patch.place)
+        changed = edits.filter((pc.field(_ROOT) == patch.root) & is_in_force)
+        if changed.num_rows:
+            upserts = changed.filter(~pc.field(_GONE))
+            upserts = upserts.append_column(c.SNAPSHOT_ID, pa.repeat(patch.root, upserts.num_rows))
+            new_rows = upserts.select(rows.column_names).cast(rows.schema)
+            rows = pa.concat_tables([unmatched(rows, changed, keys), new_rows])
+        yield with_snapshot_id(rows, patch.snapshot_id)
 
 
 def _apply_edits(rows: DataFrame, table: Table, edits: DataFrame, patches: DataFrame) -> DataFrame:

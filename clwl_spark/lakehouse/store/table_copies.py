@@ -4,8 +4,8 @@ Spark needs a job to replay each version of a log, and another to read the rows.
 the ledger and the topology hundreds of times. So the answers to its queries are kept with the
 version that they are about, and our own writes are applied to the kept rows.
 
-Each use first asks the catalog for the table's newest version, so another writer's commit is seen
-at once. This serves the tables that `mirror` cannot read.
+Each use first asks the catalog for the table's newest version, as far as `looks` has not just done
+so. This serves the tables that `mirror` cannot read.
 
 A table's *copy* is a `TableCopy`, which holds those answers. A `name` is the table's quoted name in
 SQL.
@@ -14,9 +14,10 @@ SQL.
 import re
 import threading
 import time
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial, reduce
 from typing import Any, Final, NamedTuple, TypeVar, cast
 from weakref import WeakKeyDictionary
 
@@ -24,7 +25,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, Row, SparkSession
+from pyspark.sql import functions as F
 
+from clwl_spark.lakehouse.store.looks import look_again
 from clwl_spark.snapshots.table_source import column_tuples
 from clwl_spark.spark.conf import (
     allows_setting,
@@ -53,6 +56,9 @@ _MAX_BYTES_IN_MEMORY: Final = 2**26
 _SMALL_FILES: Final = 128
 _SMALL_BYTES: Final = 2**21
 """A daily job adds a file a day to each table, and reading them all beats a query per question."""
+_BYTES_TOGETHER: Final = 2**19
+_MAX_ROWS_TOGETHER: Final = 50_000
+"""A row of several tables' union is mostly nulls, so that pays only for very small tables."""
 _MAX_TABLES: Final = 300
 _MAX_ANSWERS: Final = 16
 RECENT_COMMITS: Final = 16
@@ -66,18 +72,20 @@ _NAME_OF_FOLDER: Final = re.compile(r"delta\.`([^`]+)`")
 _LAST_COMMIT: Final = "spark.databricks.delta.lastCommitVersionInSession"
 _TRANSACTIONS: Final = threading.Lock()
 _ROWS: Final = "rows"
+_POSITION: Final = "position"
 
 
 class _Detail(NamedTuple):
-    """From DESCRIBE DETAIL: Delta's ID, the last commit's time, and the files and their bytes."""
+    """From DESCRIBE DETAIL: all of a `DeltaVersion` but its number."""
 
     table_id: str
     millis: int
     size: tuple[int, int]
+    created_millis: int | None
 
     def numbered(self, number: int) -> DeltaVersion:
         """Combine these details with a version's number, which DESCRIBE DETAIL does not show."""
-        return DeltaVersion(self.table_id, number, self.millis, self.size)
+        return DeltaVersion(self.table_id, number, self.millis, self.size, self.created_millis)
 
 
 @dataclass(eq=False)
@@ -110,6 +118,12 @@ class TableCopy:
     def known_rows(self) -> pa.Table | None:
         """All rows, if they were read and are few."""
         return self._answers.get(_ROWS)
+
+    def is_tiny_and_unread(self, spark: SparkSession) -> bool:
+        """Return whether `rows` would run a query that is mostly its fixed cost."""
+        size = None if _ROWS in self._answers else self.size(spark)
+        files, total_bytes = size or (0, 0)
+        return 0 < files <= _SMALL_FILES and total_bytes <= _BYTES_TOGETHER
 
     def size(self, spark: SparkSession) -> tuple[int, int] | None:
         """Return the number of the table's files and their bytes; None if they are not shown."""
@@ -182,6 +196,29 @@ def collect_if_few(frame: DataFrame, most: int = MAX_ROWS) -> pa.Table | None:
         return if_few(to_arrow(frame.limit(most + 1)), most)
 
 
+def fill_copies(spark: SparkSession, loads: Mapping[TableCopy, Callable[[], DataFrame]]) -> None:
+    """Read the rows of several small tables in one query, which saves a job for each."""
+    unread = [copy for copy in loads if copy.is_tiny_and_unread(spark)]
+    if len(unread) <= 1:
+        return
+    # Each table has columns of its own in the union, which are null in the rows of the others.
+    parts = []
+    column_names = []
+    for position, copy in enumerate(unread):
+        copy.refresh_spark_cache(spark)
+        frame = _without_table_totals(loads[copy]())
+        own_names = {f"{name}_{position}": name for name in frame.columns}
+        parts.append(frame.toDF(*own_names).withColumn(_POSITION, F.lit(position)))
+        column_names.append(own_names)
+    union = reduce(lambda left, right: left.unionByName(right, allowMissingColumns=True), parts)
+    rows = collect_if_few(union.coalesce(1), _MAX_ROWS_TOGETHER)
+    if rows is None:
+        return
+    for position, (copy, own_names) in enumerate(zip(unread, column_names, strict=True)):
+        own_rows = rows.select(list(own_names)).filter(pc.equal(rows[_POSITION], position))
+        copy.remember(_ROWS, partial(own_rows.rename_columns, list(own_names.values())))
+
+
 # Looking for commits.
 
 
@@ -201,6 +238,7 @@ def current_copy(spark: SparkSession, name: str) -> TableCopy | None:
         return known
     if len(copies) >= _MAX_TABLES:
         copies.clear()
+    look_again()  # The other tables must not seem older than this version.
     copy = copies[name] = TableCopy(name, version)
     return copy
 
@@ -214,6 +252,7 @@ def note_missing(spark: SparkSession, name: str) -> None:
     """Remember that a read has not found a table, for `is_still_missing`."""
     if _NAME_IN_CATALOG.fullmatch(name) and has_jvm(spark) and not serverless_folder(spark):
         _MISSING.setdefault(origin_of(spark), set()).add(name)
+        look_again()  # The job may remember that the table is not known to be missing.
 
 
 def is_still_missing(spark: SparkSession, name: str) -> bool:
@@ -300,7 +339,8 @@ def _describe(spark: SparkSession, name: str) -> _Detail | None:
     if None in (row.id, row.lastModified, row.numFiles, row.sizeInBytes):
         return None
     millis = round(row.lastModified.timestamp() * 1000)
-    return _Detail(row.id, millis, (row.numFiles, row.sizeInBytes))
+    created_millis = round(row.createdAt.timestamp() * 1000) if row.createdAt else None
+    return _Detail(row.id, millis, (row.numFiles, row.sizeInBytes), created_millis)
 
 
 def table_version(spark: SparkSession, name: str) -> int:

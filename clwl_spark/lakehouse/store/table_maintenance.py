@@ -22,7 +22,7 @@ from clwl_spark.lakehouse.store.maintenance import (
 from clwl_spark.lakehouse.store.retention import FILE_RETENTION, Retention, effective_retention
 from clwl_spark.lakehouse.store.spark_tables import write_settings
 from clwl_spark.lakehouse.store.table_copies import table_detail
-from clwl_spark.spark.conf import with_settings
+from clwl_spark.spark.conf import in_one_task, interpreting, with_settings
 from clwl_spark.spark.filesystem.files import as_store_error
 from clwl_spark.spark.filesystem.locations import is_store
 
@@ -41,6 +41,9 @@ _DEFAULT_TASKS: Final = {
 }
 """Spark's default numbers of tasks for VACUUM, which take half a minute on two cores."""
 _MANAGED_BY_CATALOG: Final = "DELTA_UNSUPPORTED_CATALOG_MANAGED_TABLE_OPERATION"
+_CLEAN_VERSION: Final = "vacuumed "
+"""With a table's name, the lake's property for its version that needs no VACUUM any more."""
+_RETAIN_ROUNDING_MILLIS: Final = 3_600_000
 _FILES_PER_TASK: Final = 1_000
 _IS_FILE: Final = r"path RLIKE '[.][a-z]+$'"
 """VACUUM also lists the folder of change data, even if all of its files stay."""
@@ -107,20 +110,21 @@ def _optimize_and_vacuum(
 ) -> TableUpkeep:
     """Run OPTIMIZE and VACUUM as far as they are allowed, and report what they did."""
     name = lake.sql_name(table)
-    files_before = table_detail(lake.spark, name).numFiles
+    files_before = _file_count(lake, table)
     retention = effective_retention(lake.properties(table), keep)
     permission = _within_retention(lake, name, permission, retention)
 
     files_after: int | None = files_before
-    if permission.compact and dry_run:
+    compacts = permission.compact and files_before > 1
+    if compacts and dry_run:
         files_after = None
-    elif permission.compact:
-        with write_settings(lake.spark):
+    elif compacts:
+        with write_settings(lake.spark), in_one_task(lake.spark, when=lake.is_small(table)):
             lake.spark.sql(f"OPTIMIZE {name}").collect()
-        files_after = table_detail(lake.spark, name).numFiles
+        files_after = _file_count(lake, table)
     files_deleted = 0
     if permission.vacuum:
-        files_deleted = _vacuum(lake, name, retention, files_before, dry_run=dry_run)
+        files_deleted = _vacuum_if_needed(lake, table, retention, files_before, dry_run=dry_run)
 
     # Spark names the files that it deletes, but neither their sizes nor which are orphans.
     unknown_unless_zero = None if files_deleted else 0
@@ -136,6 +140,36 @@ def _optimize_and_vacuum(
     )
 
 
+def _file_count(lake: Lake, table: str) -> int:
+    size = lake.backend.size(table)
+    return size.files if size else int(table_detail(lake.spark, lake.sql_name(table)).numFiles)
+
+
+def _vacuum_if_needed(
+    lake: Lake, table: str, retention: Retention, file_count: int, *, dry_run: bool
+) -> int:
+    """Run VACUUM, which takes six jobs or more, unless it is known to find nothing.
+
+    A file that a killed writer leaves in a table without later commits stays until the next one.
+    """
+    name = lake.sql_name(table)
+    copy = lake.backend.copy(table)
+    if copy is None:
+        return _vacuum(lake, name, retention, file_count, dry_run=dry_run)
+    version = copy.version
+    keeps_from = (datetime.now(UTC) - retention.files).timestamp() * 1000
+    is_younger = version.created_millis is not None and version.created_millis > keeps_from
+    clean_version = f"{version.table_id} {version.number} {version.millis}"
+    if is_younger or lake.read_property(_CLEAN_VERSION + table) == clean_version:
+        return 0
+
+    files_deleted = _vacuum(lake, name, retention, file_count, dry_run=dry_run)
+    # If all that the commits have removed was old enough to go, nothing is left for a later run.
+    if not (dry_run or files_deleted) and version.millis < keeps_from - _RETAIN_ROUNDING_MILLIS:
+        lake.write_property(_CLEAN_VERSION + table, clean_version)
+    return files_deleted
+
+
 def _vacuum(lake: Lake, name: str, retention: Retention, file_count: int, *, dry_run: bool) -> int:
     """Run VACUUM on a table of `file_count` files, and return how many files it deletes."""
     # Spark's default numbers of tasks are far too high for a table with few files.
@@ -148,7 +182,7 @@ def _vacuum(lake: Lake, name: str, retention: Retention, file_count: int, *, dry
         hours = math.ceil(retention.files / timedelta(hours=1))
         statement += f" RETAIN {hours} HOURS"
 
-    with with_settings(lake.spark, _OBEY_RETAIN | task_settings):
+    with with_settings(lake.spark, _OBEY_RETAIN | task_settings), interpreting(lake.spark):
         # Only a dry run lists the files.
         unneeded_count = lake.spark.sql(f"{statement} DRY RUN").where(_IS_FILE).count()
         if unneeded_count and not dry_run:

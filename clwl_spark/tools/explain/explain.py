@@ -373,7 +373,7 @@ class PlanCache:
     def current(self, lake: TableSource) -> LakeVersion | None:
         """Return the cache of configuration snapshots for the Delta tables' current versions.
 
-        The result is None if the versions cannot be read without Spark.
+        The result is None if a table shows no versions.
         """
         versions = table_states(lake, _CACHED_TABLES)
         if versions is None:

@@ -138,7 +138,7 @@ def lake_contents(context: Context) -> LakeContents:
     heads = [head for head in ordered if not head.being_written]
     usable = [head for head in heads if head.is_valid] or heads
     # The page polls the hash of `version` to notice new data. Where the tables' versions cannot be
-    # read cheaply, `states` is None, and the hash changes every minute instead.
+    # read, `states` is None, and the hash changes every minute instead.
     version = hashlib.sha256(repr((states or time.time() // 60, heads)).encode()).hexdigest()[:16]
     latest_start = usable[-1].valid_from if usable else None
     rows = []

@@ -6,6 +6,7 @@ import pyarrow as pa
 import pytest
 from deltalake import DeltaTable
 from support.lakes.aged import grow_older
+from support.platforms.spark_jobs import counting_jobs
 
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.maintenance import Permission
@@ -58,3 +59,25 @@ def test_spark_makes_no_commit_that_could_clean_up_the_log_within_keep(spark, tm
     grow_older(tmp_path, 40)
     done = maintain_by_spark(lake, "messages", Permission(), timedelta(days=60), dry_run=False)
     assert (lake.version("messages"), "logRetentionDuration" in done.note) == (2, True)
+
+
+@pytest.mark.slow
+def test_a_table_that_needs_nothing_takes_no_job_until_its_next_commit(spark, tmp_path):
+    lake = Lake(spark, str(tmp_path))
+    lake.create([MESSAGES])
+    put(lake, 1, 2)
+    grow_older(tmp_path / "messages", 3)
+
+    def maintain():
+        allowed = Permission(compact=lake.count("messages") == 1)
+        return maintain_by_spark(lake, "messages", allowed, timedelta(days=1), dry_run=False)
+
+    assert maintain().files_deleted == 0
+    with counting_jobs(spark) as jobs:
+        assert maintain().files_deleted == 0
+    assert jobs.total() == 0
+
+    put(lake, 2, 3)
+    DeltaTable(lake.path("messages")).optimize.compact()
+    grow_older(tmp_path / "messages", 3)
+    assert maintain().files_deleted == 2

@@ -109,7 +109,10 @@ def test_every_snapshot_is_whole_and_a_change_replaces_all_of_a_row(lake):
 
 @pytest.mark.parametrize("names", [["R4"], ["R2", "R2", "S"], ["R3", "S1", "R1"], ["R"]])
 def test_some_are_read_with_the_changes_before_them_and_none_that_came_later(lake, names):
-    assert seen(lake.rows(STATUS, "snapshot_id", names)) == expected(*set(names))
+    without_query = lake.few_in_memory(STATUS, "snapshot_id", names).to_pylist()
+    by_query = lake.read(STATUS, "snapshot_id", names).toArrow().to_pylist()
+    assert seen(without_query) == expected(*set(names))
+    assert sorted(without_query, key=repr) == sorted(by_query, key=repr)
 
 
 def test_a_value_is_looked_for_in_the_rows_as_they_are_after_the_changes(lake):

@@ -5,10 +5,12 @@ from dataclasses import replace
 
 import pyarrow as pa
 import pytest
+from deltalake import write_deltalake
 from pyspark.errors import PySparkException
 from support.platforms.spark_jobs import audited, counting_jobs, temporary_schema
 
 from clwl_spark.lakehouse.store import delta_tables, table_copies
+from clwl_spark.lakehouse.store.history import table_states
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.protocol import Transaction
 from clwl_spark.lakehouse.store.table_copies import after_append, writing_through
@@ -145,6 +147,44 @@ def test_a_table_that_was_missing_is_seen_once_a_rival_has_created_it(governed, 
     register(rival, "queues")
     assert governed.exists("queues")
     assert governed.version("queues") == 0
+
+
+def test_the_key_of_a_cache_changes_with_each_commit_and_each_new_table(lake, rival):
+    tables = ["snapshots", "queues"]
+    states = [table_states(lake, tables)]
+    assert table_states(lake, tables) == states[0]
+    rival.append("snapshots", rows("B"))
+    states.append(table_states(lake, tables))
+    rival.create([QUEUES])
+    register(rival, "queues")
+    states.append(table_states(lake, tables))
+    assert len(set(states) - {None}) == 3
+
+    lake.spark.sql("CREATE VIEW governed.topics AS SELECT * FROM governed.queues")
+    assert table_states(lake, ["topics"]) is None
+
+
+def test_a_job_sees_its_own_commits_at_once_and_a_rivals_when_it_looks_again(governed, rival):
+    with governed.remembering_looks():
+        assert names(governed) == names(governed) == ["A"]
+        # A write through any `Lake` of this process would make the job look again.
+        write_deltalake(rival.path("snapshots"), rows("B"), mode="append")
+        assert names(governed) == ["A"]
+        governed.look_again()
+        assert names(governed) == ["A", "B"]
+        governed.delete("snapshots", "snapshot_id", "A")
+        assert names(governed) == ["B"]
+
+
+def test_tables_that_are_read_together_keep_their_own_rows(governed, rival, readings):
+    queue = {"snapshot_id": "A", "observer": "*", "qmgr": "QM", "queue": "Q", "cluster": ""}
+    queue_rows = pa.Table.from_pylist([queue | {"qtype": "QLOCAL"}], rival.arrow_schema("queues"))
+    rival.append("queues", queue_rows)
+    register(rival, "queues")
+    tables = ["snapshots", "queues", "topics"]
+    for table, own_rows in governed.tables_of("A", tables).items():
+        assert own_rows.to_pylist() == rival.in_memory(table).to_pylist()
+    assert len(readings) == 1
 
 
 def test_the_ledger_in_a_catalog_follows_a_rival(governed, rival):

@@ -9,7 +9,12 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 DAY = 86_400
-TIMESTAMPS = {"remove": "deletionTimestamp", "commitInfo": "timestamp", "txn": "lastUpdated"}
+TIMESTAMPS = {
+    "remove": "deletionTimestamp",
+    "commitInfo": "timestamp",
+    "txn": "lastUpdated",
+    "metaData": "createdTime",
+}
 
 
 def grow_older(folder: Path | str, days: float) -> None:

@@ -23,7 +23,7 @@ from clwl_spark.lakehouse.route.engines.walks import PlannedWalk, WalkPlanner
 from clwl_spark.lakehouse.runs.intake.stream import as_user_frame, new_messages
 from clwl_spark.lakehouse.runs.progress import covered_upto, newest_mark
 from clwl_spark.lakehouse.runs.run_record import IntakeMark, Note, Run
-from clwl_spark.lakehouse.store.history import Versions, table_versions
+from clwl_spark.lakehouse.store.history import States, table_states
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.algorithm.resolution import REQUEST, REQUEST_TYPES, Request
 from clwl_spark.routing.intake.survey import count_valid_puts, survey_batch
@@ -78,7 +78,7 @@ class _Facts:
     facts: DataFrame | pa.Table
     plan_ids: frozenset[int]
     refs: tuple[SnapshotRef, ...]
-    versions: Versions
+    versions: States
 
 
 class FactsCache:
@@ -100,7 +100,7 @@ class FactsCache:
     def keep(self, lake: Lake, run: Run, gathered: PlanFacts) -> None:
         """Cache the facts for the next run, if table versions are known."""
         self._cached = None
-        versions = table_versions(lake, _FACT_SOURCES)
+        versions = table_states(lake, _FACT_SOURCES)
         if versions is not None:
             self._cached = _Facts(gathered.facts, gathered.plan_ids, run.refs, versions)
 
@@ -117,7 +117,7 @@ class FactsCache:
         if (
             cached is None
             or cached.refs != run.refs
-            or cached.versions != table_versions(lake, _FACT_SOURCES)
+            or cached.versions != table_states(lake, _FACT_SOURCES)
         ):
             return None
         has_all_plans = cached.plan_ids.issuperset(plan_ids)

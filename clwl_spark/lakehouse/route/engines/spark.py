@@ -348,7 +348,10 @@ class _Query:
         lake.commit_ledger()  # The checkpoint must not get ahead of the run's row.
         # `written` below gets the batch's result only if the micro-batch runs in this process.
         if not batches_run_in_process(lake.spark):
-            metrics = run_batches(blocks, batch.write_and_finish, checkpoint)
+            try:
+                metrics = run_batches(blocks, batch.write_and_finish, checkpoint)
+            finally:
+                lake.look_again()  # Another process has made the commits.
             write_stream_metrics(lake, self.run, metrics)
             return
 
