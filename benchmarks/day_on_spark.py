@@ -143,7 +143,7 @@ def by_hand(spark: SparkSession, puts: DataFrame, day: int) -> None:
 
 
 def run_day(
-    spark: SparkSession, meter: Meter, day: int, messages: int, *, files: bool
+    spark: SparkSession, meter: Meter, day: int, messages: int, *, files: bool, named: bool = False
 ) -> DataFrame:
     """Run `lake.daily` on a new day's files in this folder, and return the day's puts."""
     # Generating the puts here would count as the driver's memory.
@@ -168,7 +168,8 @@ def run_day(
         cw.lake(catalog="spark_catalog.mq", spark=spark, settings=settings) as lake,
     ):
         source = {"records": file} if files else {"table": SOURCE}
-        result = lake.daily("dumps", **source, fail_on="never")
+        snapshot = f"day{day + 1}" if named else None
+        result = lake.daily("dumps", **source, snapshot=snapshot, fail_on="never")
     found = {row["disposition"]: row["messages"] for row in result.to_json()["dispositions"]}
     right = {"delivered": messages // 2 * 2 - lost, "dead_lettered": lost}
     if result.failed or found != right:
@@ -218,13 +219,14 @@ def main() -> None:
         help="of each day, starting with the warm-up; no day may have fewer than the one before",
     )
     parser.add_argument("--files", action="store_true", help="load a file instead of a table")
+    parser.add_argument("--named", action="store_true", help="store a new snapshot every day")
     parser.add_argument("--slim", action="store_true", help="hide the embedded engine")
     parser.add_argument("--governed", action="store_true", help="only Spark may read the tables")
     options = parser.parse_args()
     if options.messages != sorted(options.messages) or not options.messages[1:]:
         parser.error("--messages needs at least two numbers, in ascending order")
     source = "file" if options.files else "table"
-    setup = [name for name in ("slim", "governed") if getattr(options, name)]
+    setup = [name for name in ("slim", "governed", "named") if getattr(options, name)]
     if options.slim:
         uninstall_embedded_engine()
     if options.governed:
@@ -236,7 +238,7 @@ def main() -> None:
             spark.sql(f"CREATE SCHEMA {schema}")
         for day, messages in enumerate(options.messages):
             session = spark.newSession()
-            puts = run_day(session, meter, day, messages, files=options.files)
+            puts = run_day(session, meter, day, messages, files=options.files, named=options.named)
             with meter.step("by hand"):
                 by_hand(session, puts, day)
             case = {"day": day + 1, "messages": messages, "source": source}
