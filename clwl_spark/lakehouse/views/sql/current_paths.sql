@@ -30,8 +30,7 @@
 SELECT
   path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
   dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
-  reader_state, ends, ending_id, greatest(hop, 1) AS hop, coalesce(at_qmgr, qmgr) AS at_qmgr,
-  happens,
+  reader_state, ends, ending_id, hop, coalesce(at_qmgr, qmgr) AS at_qmgr, happens,
   -- A gateway that balances between its own instance and others keeps its local share.
   coalesce(happens, true)
     AND (hop <= 1 OR max(fails_or_sends) OVER (PARTITION BY plan_id)) AS is_choice,
@@ -46,14 +45,15 @@ FROM (
   SELECT
     path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
     dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
-    reader_state, ends, ending_id, hop, at_qmgr, happens, final_qmgr,
+    -- Computed before the windows: after them, Sail cannot plan a view's filter on the hop.
+    reader_state, ends, ending_id, greatest(hop, 1) AS hop, at_qmgr, happens, final_qmgr,
     reason <> 0 OR NOT is_local AS fails_or_sends
   FROM paths WHERE hop > 0 OR ends = 'NOT_FOLLOWED'
   UNION ALL
   SELECT
     held_path_id, snapshot_id, qmgr, via, object_type, object_name, object_qmgr, plan_id, reason,
     dest_qmgr, dest_object, channel, xmitq, is_local, bound, deciding_rule, disposition,
-    reader_state, ends, ending_id, hop, at_qmgr, part = 'HOP', final_qmgr,
+    reader_state, ends, ending_id, greatest(hop, 1), at_qmgr, part = 'HOP', final_qmgr,
     -- A failure that only MQ's records show says nothing about the plan.
     reason = 0 AND NOT is_local
   FROM held_paths WHERE part <> 'WAIT'
