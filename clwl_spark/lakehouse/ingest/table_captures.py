@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import lru_cache
-from itertools import zip_longest
+from itertools import pairwise, zip_longest
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -286,9 +286,57 @@ class StoredTables:
             expired_until: the puts before it cannot be routed again, so they need no new snapshot.
             named_start: the start of a snapshot that the user has named, which is never a repeat.
         """
+        # Most of a long history is equal polls, which need no second look before its first change.
+        known = self._untouched_repeats(histories, named_start)
+        while True:
+            plan = self._plan(histories, policy, names, dating, expired_until, named_start, known)
+            starts = [snapshot.start for snapshot in (*plan.new, *plan.respelled)]
+            first_change = min(starts, default=None)
+            if first_change is None or all(time < first_change for time in known):
+                return plan
+            known = {time: repeat for time, repeat in known.items() if time < first_change}
+
+    def _untouched_repeats(
+        self, histories: Histories, named_start: datetime | None
+    ) -> dict[datetime, Repeat]:
+        """Return the repeats that consist of stored polls, apart from each day's last."""
+
+        def is_stored_poll(record: Row, name: str) -> bool:
+            capture = histories[record[c.TABLE]].get(record["captured_at"])
+            return (
+                capture is not None
+                and capture.table in MOMENTARY_TABLES
+                and (capture.stored_in, capture.absence) == (name, record["absence"])
+                and (capture.fingerprint, capture.digest)
+                == (record["fingerprint"], record["digest"])
+            )
+
+        # With each day's last, the summary of a job that repeats an earlier day names that day.
+        repeats = (stored.repeat for stored in self._snapshots.values() if stored.repeat)
+        return {
+            repeat.start: repeat
+            for repeat, following in pairwise(repeats)
+            if repeat.start.date() == following.start.date() and repeat.start != named_start
+            if all(is_stored_poll(record, repeat.name) for record in repeat.records)
+        }
+
+    def _plan(  # noqa: PLR0913, PLR0917
+        self,
+        histories: Histories,
+        policy: GapPolicy,
+        names: Mapping[datetime, str],
+        dating: Callable[[State], FactTimes],
+        expired_until: datetime | None,
+        named_start: datetime | None,
+        known: Mapping[datetime, Repeat],
+    ) -> SnapshotPlan:
         plan = SnapshotPlan(snapshots=[], new=[], respelled=[])
         taken = {*self._names, *(stored.snapshot_id for stored in self._snapshots.values())}
-        origins: dict[TableCapture, str] = {}
+        origins = {
+            histories[record[c.TABLE]][record["captured_at"]]: repeat.snapshot_id
+            for repeat in known.values()
+            for record in repeat.records
+        }
         logs = {start: stored.incomplete for start, stored in self._snapshots.items()}
         export_ends = {
             start
@@ -299,7 +347,7 @@ class StoredTables:
 
         # This is the last state that has a snapshot, which the next ones may repeat.
         last = None
-        states = list(Replay(histories, policy, logs, export_ends, self.read).states())
+        states = list(Replay(histories, policy, logs, export_ends, self.read).states(known))
         for state, following in zip_longest(states, states[1:]):
             stored = self._snapshots.get(state.start)
             repeat = stored.repeat if stored else None

@@ -164,11 +164,12 @@ class Replay:
     def _history(self, table: str) -> Iterable[TableCapture]:
         return self.histories.get(table, {}).values()
 
-    def states(self) -> Iterator[State]:
+    def states(self, known: Collection[datetime] = ()) -> Iterator[State]:
         """Yield the states that need a snapshot, once each supplied DEFINING table has begun.
 
         Those are the exports and the polls that show a change. An equal poll can still end an
-        outage that an event began, so the last one of each hour gets a snapshot too.
+        outage that an event began, so the last one of each hour is yielded too, unless its time is
+        `known`.
         """
         needed = {table for table in DEFINING if self.histories.get(table)}
         times = sorted({*self._polls, *self._exports})
@@ -189,9 +190,10 @@ class Replay:
             if not (needed and self._latest.keys() >= needed):
                 continue
             ends_hour = following is None or _hour(following) != _hour(time)
-            is_needed = cleared or is_changed or export or ends_hour or time in self.stored_logs
+            is_new = cleared or is_changed or export
+            is_needed = is_new or ends_hour or time in self.stored_logs
             skipped = None if is_needed else time
-            if is_needed:
+            if is_new or (is_needed and time not in known):
                 yield self._state(time, has_undated_change=has_undated_change and has_begun)
                 has_begun = True
 
