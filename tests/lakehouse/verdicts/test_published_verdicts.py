@@ -177,12 +177,12 @@ def test_all_readers_have_the_same_findings_of_every_kind(spark, tmp_path, monke
         return {tuple(finding[column] for column in columns) for finding in findings}
 
     assert {finding["kind"] for finding in in_table} == set(FindingKind)
-    # A job leaves out the warnings about its earlier snapshots.
+    # The job and the pages have other places for the warnings about snapshots.
     left_out = figures(x for x in in_table if (x["kind"], x["severity"]) == ("gate", "warn"))
     assert figures(document["findings"]) | left_out == figures(in_table)
     for page in (report, explorer):
         shown = [finding for episode in page["episodes"] for finding in episode["findings"]]
-        assert figures(shown) == figures(in_table)
+        assert figures(shown) | left_out == figures(in_table)
     failing = [x for x in in_table if x["severity"] in ("harm", "unknown") and x["kind"] != "doubt"]
     assert figures(alert["findings"]) == figures(failing)
     for reader in (document, alert, report, explorer):

@@ -144,9 +144,12 @@ def test_diagnose_and_trace_agree_that_stranded_messages_are_not_ok(estate, caps
         "FR1": depth("SYSTEM.DEAD.LETTER.QUEUE", 5000, 0),
     }
     files = estate(changes, statuses) / "in"
-    causes = {x["object"]: x["impact"] for x in cw.diagnose(files).causes}
-    assert (causes["STRAY"], causes["BANK"]) == ("harm", "harm")
-    assert causes["SYSTEM.DEAD.LETTER.QUEUE"] in ("harm", "suspected")
+    causes = {(x["object"], x["impact"]) for x in cw.diagnose(files).causes}
+    assert causes >= {
+        ("STRAY", "harm"),
+        ("SHOP.BANK", "harm"),
+        ("SYSTEM.DEAD.LETTER.QUEUE", "suspected"),
+    }
     for name in ("STRAY", "PAY"):
         cli.main(["trace", f"--files={files}", "--from=SHOP", f"--object={name}", "--json"])
         assert json.loads(capsys.readouterr().out)["verdict"] == "harm", name
