@@ -112,9 +112,11 @@ def outcome_tables(
         has_other_choices = _has_puts_outside_period(lake)
         if has_other_choices:
             # The order of a period's puts matters at its ends, and only the detail has it.
-            in_gaps = checkpoint(_outcomes_in_gaps(lake))
+            in_gaps = _outcomes_in_gaps(lake)
             ordered = lake.read_or_empty(OUTCOMES.name)
-            if not is_known_empty(in_gaps):  # Sail fails on some unions with no rows.
+            # There are seldom any, and this query reads only the keys of the adjacent days.
+            if in_gaps.count():
+                in_gaps = checkpoint(in_gaps)
                 ordered = ordered.unionByName(in_gaps)
                 outcomes = outcomes.union(weighted_columns(with_unit_weight(in_gaps), FIRST_HOPS))
         plans, candidates = _plans_of_period(counts.lake, outcomes, later_counts)

@@ -16,6 +16,11 @@ from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.runs.intake.pending import count_backlog
 from clwl_spark.lakehouse.runs.runs import count_new
 from clwl_spark.lakehouse.store.lake import Lake
+from clwl_spark.lakehouse.validate.sender_sums import (
+    has_no_message_key,
+    message_id_hash,
+    sum_by_sender,
+)
 from clwl_spark.mq.algorithm.rules import Semantics
 from clwl_spark.mq.vocabulary import Bind, DefBind, ObjectType, RejectError
 from clwl_spark.routing.intake.messages import opened_column
@@ -147,11 +152,20 @@ def reconcile_messages(
 ) -> Accounts:
     """Match messages with routing outcomes, to find lost, repeated or wrongly bound ones.
 
-    It takes one pass, unless something is wrong. `has_horizon` means that earlier messages were
-    routed, but are not among these. With `may_lack_copies`, a publication that lacks some of its
-    outcomes is counted as "partial", which no gate reports. `whole` is the lake, if these are only
-    its newer rows.
+    Rows are matched only for the senders that sums cannot clear. `has_horizon` means that earlier
+    messages were routed, but are not among these. With `may_lack_copies`, a publication that lacks
+    some of its outcomes is counted as "partial", which no gate reports. `whole` is the lake, if
+    these are only its newer rows.
     """
+    flags = {"has_horizon": int(has_horizon), "starts_within_day": 0}
+    no_rows = frame_from_rows(lake.spark, [], _OFFENCE_COLUMNS)
+    sums = sum_by_sender(lake, is_kept)
+    if sums.unproved is None:
+        figures = {_MESSAGES: sums.messages, **dict.fromkeys((*_OFFENCES, "waiting"), 0), **flags}
+        no_days = frame_from_rows(lake.spark, [], f"{_DAY} int")
+        return Accounts(figures, no_rows, no_rows, no_days, sums.outcomes)
+
+    is_kept &= sums.unproved
     labels = {
         OFFENCE: _offence(has_horizon=has_horizon, may_lack_copies=may_lack_copies),
         _KEY: _binding_key(),
@@ -164,13 +178,13 @@ def reconcile_messages(
         figures = _offence_totals(messages)
 
     split_bindings = figures.pop(_SUSPICIOUS)
-    puts = figures.pop(_PUTS)
-    outcomes = figures.pop(_OUTCOMES)
+    figures[_MESSAGES] += sums.messages
+    puts = figures.pop(_PUTS) + sums.messages
+    outcomes = figures.pop(_OUTCOMES) + sums.outcomes
     whole = whole or lake
     figures["waiting"] = _count_waiting(whole, puts, figures) if isinstance(whole, Lake) else 0
-    figures |= {"has_horizon": int(has_horizon), "starts_within_day": 0}
+    figures |= flags
 
-    no_rows = frame_from_rows(lake.spark, [], _OFFENCE_COLUMNS)
     offences = no_rows
     examples = [
         _first_offences(messages.where(F.col(OFFENCE) == offence))
@@ -291,10 +305,6 @@ def _outcomes_with_routes(lake: TableSource) -> DataFrame:
     )
 
 
-def _has_no_message_key() -> Column:
-    return (F.coalesce(c.QMGR, F.lit("")) == "") | F.col(c.PUT_SEQ).isNull()
-
-
 def _as_counted_rows(frame: DataFrame, count_column: str) -> DataFrame:
     """Give input, routed or rejected message rows one schema, so that a union can count them.
 
@@ -310,10 +320,8 @@ def _as_counted_rows(frame: DataFrame, count_column: str) -> DataFrame:
         value = F.col(name) if name in frame.columns else F.lit(None)
         details.append(value.cast(types.get(name, "int")).alias(name))
 
-    # `put_seq` is hashed too, because Sail fails to hash only constants, such as an absent ID.
-    id_hash = F.xxhash64(c.PUT_SEQ, F.coalesce(c.MESSAGE_ID, F.lit("").cast("binary")))
-    return frame.where(~_has_no_message_key()).select(
-        F.xxhash64(c.QMGR).alias(_OWNER), c.PUT_SEQ, id_hash.alias(_ID), *counts, *details
+    return frame.where(~has_no_message_key()).select(
+        F.xxhash64(c.QMGR).alias(_OWNER), c.PUT_SEQ, message_id_hash().alias(_ID), *counts, *details
     )
 
 
@@ -417,9 +425,7 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
     backlog = count_backlog(lake)
     if backlog == 0:
         return 0
-    keyless_rejects = (
-        lake.read_or_empty(REJECTED_MESSAGES.name).where(_has_no_message_key()).count()
-    )
+    keyless_rejects = lake.read_or_empty(REJECTED_MESSAGES.name).where(has_no_message_key()).count()
 
     if backlog is None:  # It is unknown, so compare with what the finished runs have read.
         runs = lake.in_memory(
@@ -430,6 +436,6 @@ def _count_waiting(lake: Lake, puts: int, figures: Mapping[str, int]) -> int:
 
     # Waiting rows that repeat a key, or have none, must not hide a lost message.
     waiting_copies = figures[_MESSAGES] + figures["orphan"] - puts
-    keyless_messages = lake.read(MESSAGES.name).where(_has_no_message_key()).count()
+    keyless_messages = lake.read(MESSAGES.name).where(has_no_message_key()).count()
     waiting_keyless = max(0, keyless_messages - keyless_rejects)
     return min(figures["lost"], max(0, backlog - waiting_copies - waiting_keyless))

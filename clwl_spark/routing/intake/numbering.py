@@ -93,6 +93,24 @@ def may_repeat(messages: DataFrame, *keys: str) -> bool:
     return bool(counts.agg(F.max("count") > 1).collect()[0][0])
 
 
+def put_seq_bits() -> tuple[Column, Column]:
+    """Return a hash of the sender's block of 64 numbers that has a put_seq, and its bit in that.
+
+    No number repeats if the blocks have as many bits as rows. Only the blocks have to be shuffled.
+    """
+    block = F.xxhash64(c.QMGR, F.shiftright(c.PUT_SEQ, 6))
+    return block, F.expr(f"shiftleft(CAST(1 AS BIGINT), CAST({c.PUT_SEQ} & 63 AS INT))")
+
+
+def has_distinct_put_seq(messages: DataFrame) -> bool:
+    """Return whether it is certain that each message has a put_seq, and no sender repeats one."""
+    block, bit = put_seq_bits()
+    unmarked = F.count(F.lit(1)) - F.coalesce(F.bit_count(F.bit_or("bit")), F.lit(0))
+    blocks = messages.select(block.alias("block"), bit.alias("bit")).groupBy("block")
+    ((repeats,),) = blocks.agg(unmarked.alias("unmarked")).agg(F.sum("unmarked")).collect()
+    return not repeats
+
+
 def with_put_seq(
     messages: DataFrame, last: DataFrame | None = None, *, may_have_copies: bool = True
 ) -> DataFrame:
