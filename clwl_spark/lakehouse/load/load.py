@@ -101,6 +101,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.logs import OnProgress, ignore_progress
 from clwl_spark.mq.read.records import PassedOver
 from clwl_spark.mq.text.lists import other_than
+from clwl_spark.routing.intake.numbering import has_distinct_put_seq
 from clwl_spark.spark.conf import tuned_for
 from clwl_spark.spark.filesystem.locations import Location
 from clwl_spark.tables import MESSAGES, OBSERVED_COUNTS, OBSERVED_ROUTES, REPEATED_PUTS, loading
@@ -196,8 +197,11 @@ def _read_and_check(
     for table in inputs.large:
         puts = table.frames[MESSAGES.name]
         with tuned_for(lake.spark, puts.num_rows):
-            surveys[table.load_id] = survey_senders(puts.frame)
-        table.times = surveys[table.load_id].times
+            survey = survey_senders(puts.frame)
+            if not survey.needs_numbers:
+                table.has_distinct_put_seq = has_distinct_put_seq(puts.frame)
+        surveys[table.load_id] = survey
+        table.times = survey.times
     if inputs.remote:
         surveys[inputs.remote[0].load_id] = survey_senders(puts_of(inputs.remote))
 
@@ -410,6 +414,8 @@ def _check_given_put_seq(file: LoadFile, new: NewPuts) -> list[LoadWarning]:
     if file.remote or not new.survey.numbered:
         return []
     file.has_put_seq = True
+    if file.has_distinct_put_seq:
+        return []
     puts = new.tables[MESSAGES.name]
     with tuned_for(puts.frame.sparkSession, puts.num_rows):
         shared = shared_numbers(puts.frame)

@@ -177,6 +177,7 @@ class LoadFile:
         is_joint: it is one of several overlapping traces, which form one load.
         frames: a large table's rows, in place of `rows`. Files with `remote` share one frame.
         has_put_seq: some puts in `frames` have a given put_seq.
+        has_distinct_put_seq: all of them are known to have one that their sender uses only once.
         times: of its valid records, including repeated ones; None = unknown.
         changed_rows: the new rows that a source table has in place of loaded ones.
         doubts: its ambiguous local times, its multiplied rows, its lost columns, and what a source
@@ -213,6 +214,7 @@ class LoadFile:
     load_id: str = ""
     frames: dict[str, CountedFrame] = field(default_factory=dict)
     has_put_seq: bool = False
+    has_distinct_put_seq: bool = False
     times: RecordTimes | None = None
     changed_rows: Overlap | None = None
     doubts: list[Overlap] = field(default_factory=list)

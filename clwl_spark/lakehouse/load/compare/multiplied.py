@@ -105,6 +105,8 @@ def note_multiplied(files: Sequence[LoadFile], options: FileOptions) -> None:
     for file in tables:
         if file.remote:
             factor = remote_factor
+        elif file.has_distinct_put_seq:
+            factor = 1
         elif file.frames:
             factor = factor_of_frame(*file.frames[MESSAGES.name])
         else:

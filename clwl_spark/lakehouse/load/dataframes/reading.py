@@ -73,7 +73,25 @@ class Batch:
 
 
 def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
-    """Convert and evaluate a DataFrame of messages. Nothing is written.
+    """Convert a DataFrame with `convert_frame`, survey its puts, and identify it by them."""
+    file = convert_frame(lake, messages, options)
+    puts = file.frames[MESSAGES.name]
+
+    # A DataFrame that lacks a kept column must not pass for one with other --keep-columns.
+    kept_keys = [column.key for column in options.kept] if file.kept_types else []
+    summed = [*map(F.col, HASHES), kept_hash()]
+    with tuned_for(lake.spark, ONE_JOB_ROWS):
+        survey = survey_senders(with_hashes(puts.frame), summed)
+    file.part = NewPart(0, _content_of(lake, file, survey, kept_keys))
+    file.load_id = derive_load_id(file.part.content)
+    file.has_put_seq = survey.numbered > 0
+    file.times = survey.times
+    closes = file.closes if isinstance(file.closes, DataFrame) else None
+    return Batch(file, puts.frame, survey, closes)
+
+
+def convert_frame(lake: Lake, messages: Frame, options: FileOptions) -> LoadFile:
+    """Convert and evaluate a DataFrame of messages, whose puts go to `frames`. Nothing is written.
 
     Raises:
         InputError: a required column is missing, or all rows are invalid.
@@ -92,15 +110,6 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
     file.rows = {}
     file.frames = {MESSAGES.name: puts}
 
-    # A DataFrame that lacks a kept column must not pass for one with other --keep-columns.
-    kept_keys = [column.key for column in options.kept] if file.kept_types else []
-    summed = [*map(F.col, HASHES), kept_hash()]
-    with tuned_for(lake.spark, ONE_JOB_ROWS):
-        survey = survey_senders(with_hashes(puts.frame), summed)
-    file.part = NewPart(0, _content_of(lake, file, survey, kept_keys))
-    file.load_id = derive_load_id(file.part.content)
-    file.has_put_seq = survey.numbered > 0
-    file.times = survey.times
     log = structlog.get_logger()
     if file.rejects:
         examples = [f"row {row.line}: {row.reason}" for row in file.rejects[:_LOGGED_REJECTS]]
@@ -112,7 +121,7 @@ def read_frame(lake: Lake, messages: Frame, options: FileOptions) -> Batch:
             "Drop the others from the DataFrame"
         )
         log.warning("unused columns", table=MESSAGES.name, columns=file.unused, why=why)
-    return Batch(file, puts.frame, survey, file.closes)
+    return file
 
 
 def _convert(messages: Frame, options: FileOptions) -> LoadFile:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from clwl_spark.lakehouse.load.dataframes.fingerprint import SOURCE
-from clwl_spark.lakehouse.load.dataframes.reading import read_frame
+from clwl_spark.lakehouse.load.dataframes.reading import convert_frame
 from clwl_spark.lakehouse.load.dataframes.user_frames import FrameLoadResult
 from clwl_spark.lakehouse.load.feeds.model import Delivery
 from clwl_spark.lakehouse.load.feeds.replace import replace_period
@@ -25,16 +25,15 @@ def load_feed_frame(
 ) -> LoadSummary:
     """Replace a feed's period with the rows of a DataFrame, which are read as by `load_frame`."""
     kept = with_stored_types(lake, options.kept)
-    batch = read_frame(lake, messages, replace(options, kept=kept))
-    file = batch.file
+    file = convert_frame(lake, messages, replace(options, kept=kept))
     file.load_id = period.load_id
-    puts = with_earlier_closes(lake, file, batch.puts)
+    puts = with_earlier_closes(lake, file, file.frames[MESSAGES.name].frame)
     delivery = Delivery(
         period,
         puts,
         rejects=file.rejects,
         doubts=file.doubts,
-        closes=[] if batch.closes is None else [batch.closes],
+        closes=[] if file.closes is None else [file.closes],
         kept=kept,
         inputs=[file],
         may_have_fewer=options.replace,

@@ -175,11 +175,12 @@ def overlap_problems(
         yield _problem(period, LoadProblem.REPEATED, details)
 
 
-def multiplied_rows(delivery: Delivery, rows: int) -> Iterator[Row]:
+def multiplied_rows(delivery: Delivery, rows: int, *, has_distinct_ids: bool) -> Iterator[Row]:
     """Yield a problem if nearly all of a delivery's `rows` occur several times."""
     period = delivery.period
     of_series = (file.series_factor for file in delivery.inputs)
-    factor = max([factor_of_frame(delivery.puts, rows), *of_series])
+    of_rows = 1 if has_distinct_ids else factor_of_frame(delivery.puts, rows)
+    factor = max([of_rows, *of_series])
     if is_unstated(factor, delivery.equal_puts):
         details = {loading.ROWS: rows, c.REASON: str(factor), loading.REPEATS: period.load_id}
         yield _problem(period, LoadProblem.MULTIPLIED, details)

@@ -140,7 +140,8 @@ def replace_period(
         senders, lost = history.compare(counts, delivery.unmapped, expected)
         drift = [*lost_columns(period, lost)]
         if not keep_repeated:
-            drift += multiplied_rows(delivery, survey.rows)
+            has_distinct_ids = distinct is None and not survey.without_id
+            drift += multiplied_rows(delivery, survey.rows, has_distinct_ids=has_distinct_ids)
         warnings = [_as_warning(input_doubt(problem)) for problem in drift]
         if dry_run:
             summary = _summary(change, survey, NewPuts(), copies, is_written=False)
