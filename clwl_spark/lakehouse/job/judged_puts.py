@@ -27,11 +27,11 @@ from clwl_spark.lakehouse.load.summary import LoadSummary
 from clwl_spark.lakehouse.runs.journal import Changes, Problem
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.periods import PERIOD_COLUMNS
-from clwl_spark.lakehouse.store.sizing import sized_for
+from clwl_spark.lakehouse.store.sizing import are_few, sized_for
 from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.mq.vocabulary import Disposition
-from clwl_spark.spark.conf import broadcast, measuring_broadcasts
+from clwl_spark.spark.conf import ONE_JOB_ROWS, broadcast, measuring_broadcasts
 from clwl_spark.spark.frames import frame_from_rows, has_row
 from clwl_spark.spark.materialize import checkpoint
 from clwl_spark.tables import LOADS, MESSAGES
@@ -206,13 +206,20 @@ def _first_day(lake: Lake, changes: Changes) -> datetime | None:
 def _count(lake: Lake, changes: Changes, is_own: Column) -> dict[Problem, _Count]:
     """Count the messages with each problem, from the day of the first change on."""
     period = lake.during(TimeSpan(_first_day(lake, changes)))
-    rows = _puts(period, is_own).join(_results(period), list(PERIOD_COLUMNS))
+    results = _results(period)
     time_of_other = F.when(~F.col(_IS_OWN), F.unix_micros(c.PUT_TIME))
-    sums = rows.groupBy(*_PROBLEM).agg(
-        F.count(F.lit(1)), F.count(time_of_other), F.min(time_of_other), F.max(time_of_other)
-    )
     put_times = TimeRanges.during(period.span)
     with measuring_broadcasts(lake.spark), sized_for(lake, [MESSAGES], put_times):
+        # Few messages have a problem, but Spark would shuffle all messages before it saw that.
+        if not (lake.is_embedded or are_few(lake, [MESSAGES], put_times)):
+            results = checkpoint(results, on_disk=True)
+            if results.count() <= ONE_JOB_ROWS:
+                results = broadcast(results)
+        # The embedded engine keeps the left side of a join in memory.
+        rows = results.join(_puts(period, is_own), list(PERIOD_COLUMNS))
+        sums = rows.groupBy(*_PROBLEM).agg(
+            F.count(F.lit(1)), F.count(time_of_other), F.min(time_of_other), F.max(time_of_other)
+        )
         totals = sums.collect()
     counts = {}
     for day, delivery, result, messages, others, first, last in totals:
