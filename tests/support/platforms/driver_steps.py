@@ -21,6 +21,7 @@ from unittest import mock
 import pandas as pd
 import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
+from pyspark.sql import functions as F
 
 import clwl_spark as cw
 from clwl_spark.errors import SetupError
@@ -148,7 +149,8 @@ class Driver:
 
     def route(self, orders: DataFrame) -> DataFrame:
         topology = cw.topology(SAMPLE / "topology", spark=self.spark)
-        hops = cw.route(orders, topology, fields=runpy.run_path(JOB)["FIELDS"])
+        numbered = orders.withColumn("put_seq", F.unix_micros("sent_at"))
+        hops = cw.route(numbered, topology, fields=runpy.run_path(JOB)["FIELDS"])
         return hops.select("order_id", "hop", "dest_qmgr", "disposition", "final_qmgr")
 
 
