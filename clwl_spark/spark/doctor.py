@@ -208,7 +208,8 @@ def check_session(spark: SparkSession, places: Sequence[Place]) -> list[Check]:
     """Check a platform's session: the trial that precedes a command's writes, and Delta Lake."""
     checks = []
     shared_folder = ""
-    for place in places or [None]:
+    tried: Sequence[Place | None] = places
+    for place in tried or [None]:
         try:
             is_shared = try_executors(spark, place)
         except SetupError as error:

@@ -59,7 +59,8 @@ def is_own_executor(spark: SparkSession) -> bool:
     if not has_jvm(spark) or serverless_folder(spark):
         return False
     context = spark.sparkContext
-    return context.master.partition("[")[0] == "local" and context.pythonExec == sys.executable
+    is_local = (context.master or "").partition("[")[0] == "local"
+    return is_local and context.pythonExec == sys.executable
 
 
 def try_executors(spark: SparkSession, place: Place | None) -> bool:

@@ -13,6 +13,8 @@ from clwl_spark.cli import main
 pytestmark = pytest.mark.core
 
 RELEASES = Path(__file__).with_name("releases")
+DERIVED_COUNTS = ("path_counts", "held_counts", "count_marks")
+"""The migration to format 12 replaces these with `final_counts`."""
 
 
 def unpacked(archive, folder):
@@ -28,7 +30,8 @@ def test_a_lake_of_a_release_opens_whole_and_routing_continues(archive, tmp_path
     expected = json.loads((tmp_path / "expected.json").read_text())
     for command in (["upgrade"], ["state", "verify"], ["metrics"]):
         assert main([*command, "--lake", str(lake)]) == 0
-    assert {name: len(stored_rows(lake, name)) for name in expected["rows"]} == expected["rows"]
+    kept = {name: rows for name, rows in expected["rows"].items() if name not in DERIVED_COUNTS}
+    assert {name: len(stored_rows(lake, name)) for name in kept} == kept
     assert release_lake.route_the_same_puts_again(lake) == expected["outcomes"]
     assert main(["state", "verify", "--lake", str(lake)]) == 0
     assert main(["restate", "--from", "2026-01-01", "--lake", str(lake)]) == 0

@@ -19,7 +19,7 @@ from clwl_spark.lakehouse.views.definitions import all_views
 from clwl_spark.mq.algorithm.rules import EXIT, ORDER, RULE_DESCRIPTIONS
 from clwl_spark.mq.vocabulary import DAILY_HOPS, REASON_TEXTS, Algorithm, RejectError
 from clwl_spark.settings import Settings
-from clwl_spark.tables import IN_LEDGER, INTERNAL, LEDGER, TABLES
+from clwl_spark.tables import DELTA_TABLES, INTERNAL, LEDGER, TABLES
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -118,7 +118,7 @@ def test_the_main_views_describe_each_column_on_their_page(made, generator):
 
 def test_the_sql_describes_the_columns_that_the_reference_only_names(generator):
     statements = cw.ddl("lake").to_json()["ddl"]
-    for name in TABLES.keys() - IN_LEDGER - generator["DESCRIBED_TABLES"]:
+    for name in {table.name for table in DELTA_TABLES} - generator["DESCRIBED_TABLES"]:
         assert statements[name].count(" COMMENT ") >= len(TABLES[name].columns), name
 
 

@@ -3,7 +3,8 @@
 from itertools import pairwise
 
 from clwl_spark.lakehouse.backlogs.channels import captured_backlogs, is_capture
-from clwl_spark.lakehouse.backlogs.progress import SETTLED_AT, unsettled_waits
+from clwl_spark.lakehouse.backlogs.progress import unsettled_waits
+from clwl_spark.lakehouse.backlogs.rows import SETTLED_AT
 from clwl_spark.lakehouse.counts.held import has_held
 from clwl_spark.lakehouse.runs.horizon import horizon
 from clwl_spark.lakehouse.store.lake import Lake

@@ -348,7 +348,7 @@ def _times_not_idle(
     for period in captures:
         for repeat in period.repeats:
             polls[repeat.snapshot_id].append((FactTimes.of(repeat.times), repeat.valid_from))
-    times = defaultdict(list)
+    times: dict[tuple[str, str], list[datetime]] = defaultdict(list)
     names = [c.SNAPSHOT_ID, c.QMGR, c.CHANNEL, c.STATUS]
     for table in STATUS_TABLES:
         statuses = lake.in_memory(table, c.SNAPSHOT_ID, list(starts), names=names)

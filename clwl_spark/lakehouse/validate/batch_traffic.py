@@ -20,7 +20,7 @@ from clwl_spark.lakehouse.validate.outcomes import day_text
 from clwl_spark.lakehouse.validate.traffic import ENDING_KEY
 from clwl_spark.mq.vocabulary import Disposition, ObjectType
 from clwl_spark.routing.paths.model import HARMFUL
-from clwl_spark.rows import group_by
+from clwl_spark.rows import Row, group_by
 from clwl_spark.snapshots.table_source import MemoryTables
 from clwl_spark.spark.frames import collect_dicts, frame_from_rows, to_arrow
 from clwl_spark.spark.materialize import checkpoint
@@ -50,7 +50,7 @@ def batch_endings(counts: Counts, *, has_hops: bool) -> DataFrame:
     """Return for a batch what `open_endings` yields for a lake."""
     lake = counts.lake
     day = day_text(c.PUT_TIME, lake_zone(lake))
-    ends = []
+    ends: list[Row] = []
     if has_hops:
         endings = group_by(lake.in_memory(HOP_ENDINGS.name).to_pylist(), itemgetter(ENDING_ID))
         groups = counts.hops.groupBy(day, c.QMGR, ENDS, ENDING_ID).agg(F.sum(WEIGHT).alias(WEIGHT))

@@ -619,7 +619,8 @@ def evaluate_gates(
         gx_results: NativeResults = {}
         evaluated = run_expectations_and_rules(remaining, tables, inputs, gx_results)
         by_gate = passed | {result.gate: result for result in evaluated}
-        results = [by_gate[gate.id] for gate in (*gates.expectations, *gates.rules)]
+        results = [by_gate[gate.id] for gate in gates.expectations]
+        results += [by_gate[rule.id] for rule in gates.rules]
         report = ValidationReport.of(subject, results, started, gates.notes)
         report = replace(report, user_suites=gates.user_suites, binding_suites=gates.binding_suites)
         options.project.keep(report.validation_id, gates, gx_results)

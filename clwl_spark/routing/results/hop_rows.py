@@ -244,7 +244,8 @@ def distinct_sequences(
 def positions_in_groups(sizes: NDArray[np.integer[Any]]) -> NDArray[np.int64]:
     """Number the items of consecutive groups from 0. The sizes (2, 3) give (0, 1, 0, 1, 2)."""
     starts = np.cumsum(sizes, dtype=np.int64) - sizes
-    return np.arange(sizes.sum(), dtype=np.int64) - np.repeat(starts, sizes)
+    positions: NDArray[np.int64] = np.arange(sizes.sum(), dtype=np.int64) - np.repeat(starts, sizes)
+    return positions
 
 
 def _as_lists(values: NDArray[np.int64], lengths: NDArray[np.int64]) -> pa.Array:

@@ -10,7 +10,7 @@ from typing import Final
 
 from pyspark.sql import functions as F
 
-from clwl_spark.lakehouse.counts.dispositions import NOT_FOLLOWED, complete_hops, stored_ending
+from clwl_spark.lakehouse.counts.dispositions import complete_hops, stored_ending
 from clwl_spark.lakehouse.counts.reading import read_counts
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.mq.vocabulary import Disposition
@@ -20,7 +20,7 @@ from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import HOPS
 from clwl_spark.tables import columns as c
 from clwl_spark.tables.backlogs import NOT_PREDICTED
-from clwl_spark.tables.counts import LAST_PUT, WEIGHT
+from clwl_spark.tables.counts import LAST_PUT, NOT_FOLLOWED, WEIGHT
 from clwl_spark.tables.hops import CAUSE, COPIES, ENDING_COLUMNS, ENDING_ID, FINAL
 from clwl_spark.tools.diagnose.failures import Failure, StoredFailure
 from clwl_spark.tools.shared.latest_fixes import LatestSnapshot

@@ -19,7 +19,6 @@ from clwl_spark.lakehouse.backlogs.basis import Basis, read_basis
 from clwl_spark.lakehouse.backlogs.corrections.trust import read_trust
 from clwl_spark.lakehouse.counts.covered_period import CoveredPeriod, period_of_totals
 from clwl_spark.lakehouse.counts.dispositions import (
-    NOT_FOLLOWED,
     CompletedHops,
     DispositionCounts,
     complete_hops,
@@ -40,7 +39,7 @@ from clwl_spark.snapshots.catalog import snapshot_catalog
 from clwl_spark.snapshots.snapshot import Snapshot
 from clwl_spark.spark.frames import to_arrow
 from clwl_spark.tables import columns as c
-from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, OUTCOME_HOP, WEIGHT
+from clwl_spark.tables.counts import BUCKET, FIRST_PUT, LAST_PUT, NOT_FOLLOWED, OUTCOME_HOP, WEIGHT
 from clwl_spark.tables.days import round_down_sql
 from clwl_spark.tables.hops import CAUSE, COPIES, DISPOSITION, ENDING_ID, FIRST_PLAN_ID, HOP
 from clwl_spark.tables.published import TRAFFIC

@@ -13,7 +13,6 @@ from pyspark.sql import Column
 from pyspark.sql import functions as F
 
 from clwl_spark.lakehouse.counts.dispositions import (
-    NOT_FOLLOWED,
     QUARANTINED,
     EndingCount,
     format_seconds,
@@ -27,6 +26,7 @@ from clwl_spark.mq.vocabulary import Disposition, reason_text
 from clwl_spark.routing.paths.model import Ending, rank_endings
 from clwl_spark.rows import Row
 from clwl_spark.tables import columns as c
+from clwl_spark.tables.counts import NOT_FOLLOWED
 from clwl_spark.tables.hops import HOP, SUBSCRIPTION
 from clwl_spark.time_options import TimeSpan
 from clwl_spark.tools.where.where import MessageState

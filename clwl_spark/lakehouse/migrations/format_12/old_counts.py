@@ -19,7 +19,7 @@ def retire_tables(upgrade: Upgrade) -> None:
     """Leave those tables to `clwl maintain`, and let the mark of the waits forget them."""
     lake = upgrade.lake
     prefix = "" if lake.read_property(PLAIN_NAMES) else OWN_PREFIX
-    columns = COUNTS.only_columns(PATH_ID, c.PUT_TIME, FIRST_PUT)
+    columns = tuple(COUNTS.only_columns(PATH_ID, c.PUT_TIME, FIRST_PUT))
     tables = [replace(COUNTS, name=prefix + name, columns=columns) for name in _COUNT_TABLES]
     # From format 11 on, these marks were in the ledger.
     tables.append(replace(GATE_MARKS, name="count_marks"))
