@@ -138,11 +138,13 @@ def _store_input(context: Context, settings: JobSettings) -> DailyResult:
 def _update_results(context: Context, settings: JobSettings, result: DailyResult) -> DailyResult:
     """Route the new puts with those whose results are stale, and then any that turn out to be."""
     feed = settings.records.feed if settings.records else None
+    name = feed.feed if feed else ""
     with _step(context, "route") as current:
-        store_schedule(current, feed.feed if feed else "")
+        store_schedule(current, name)
         routed, with_new_puts = route_new_puts(current, settings.hops, settings.accept)
     with _step(context, "restate") as current:
-        restated = restate_and_compact(current, with_new_puts, settings.gates)
+        own_feed = name if settings.records else None
+        restated = restate_and_compact(current, with_new_puts, settings.gates, own_feed)
     return replace(result, route=routed, restate=restated)
 
 

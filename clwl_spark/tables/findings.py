@@ -111,10 +111,13 @@ VERDICT_MARKS: Final = Table(
     "verdict_marks",
     "One row per fact on how far findings and verdicts are up to date",
     (
-        text(c.KIND, "DUE, UNCHECKED, SUITE, CHECKED_BATCH, PUBLISHED_BATCH, RECORDS or DIGEST"),
+        text(
+            c.KIND,
+            "DUE, UNCHECKED, SUITE, GATES, CHECKED_BATCH, PUBLISHED_BATCH, RECORDS or DIGEST",
+        ),
         Column("since", "timestamp", "Start of some put times; null = no limit"),
         Column("until", "timestamp", "Their end, exclusive; null = no limit"),
-        text("value", "A batch of runs, a feed with a suite, or a date with the hash of its rows"),
+        text("value", "A batch of runs, a feed with a suite, or a feed or a date with a hash"),
         Column(c.LOADED_AT, "timestamp", "If RECORDS: the last published change of MQ's records"),
     ),
 )

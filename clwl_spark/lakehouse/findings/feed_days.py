@@ -63,7 +63,7 @@ def read_feed_days(
         unrouted = (F.isnull(_IS_TAKEN) & has_key).cast("int")
     day = F.expr(date_sql(c.PUT_TIME, lake_zone(lake))).alias("day")
     time = F.unix_micros(c.PUT_TIME)
-    sums = puts.groupBy(day, _feed(puts).alias("feed")).agg(
+    sums = puts.groupBy(day, feed_column(puts).alias("feed")).agg(
         F.count(F.lit(1)), F.sum(unrouted), F.min(time), F.max(time)
     )
     with measuring_broadcasts(lake.spark), sized_for(lake, [MESSAGES], times):
@@ -78,11 +78,11 @@ def only_feed(lake: Lake, feed: str) -> Lake:
     """Return a lake that reads only one feed's puts of its period, which must have a limit."""
     puts = lake.read(MESSAGES.name)
     with measuring_broadcasts(lake.spark):
-        others = checkpoint(puts.where(_feed(puts) != feed).select(*PERIOD_COLUMNS))
+        others = checkpoint(puts.where(feed_column(puts) != feed).select(*PERIOD_COLUMNS))
     return replace(lake, left_out=others)
 
 
-def _feed(puts: DataFrame) -> Column:
+def feed_column(puts: DataFrame) -> Column:
     if LOAD_ID not in puts.columns:
         return F.lit("")
     # Only a feed's load ID has this character.

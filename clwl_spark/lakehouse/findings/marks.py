@@ -27,6 +27,7 @@ from clwl_spark.time_options import TimeSpan
 _DUE: Final = "DUE"
 _UNCHECKED: Final = "UNCHECKED"
 _SUITE: Final = "SUITE"
+_GATES: Final = "GATES"
 _PUBLISHED_BATCH: Final = "PUBLISHED_BATCH"
 _CHECKED_BATCH: Final = "CHECKED_BATCH"
 _RECORDS: Final = "RECORDS"
@@ -149,6 +150,15 @@ def write_suite_times(lake: Lake, times: Mapping[FeedSuite, TimeRanges]) -> None
         for span in times[name].spans()
     ]
     _write(lake, _SUITE, rows)
+
+
+def read_gate_digests(lake: Lake) -> dict[str, str]:
+    """Return, by feed, the hash of the user's gates that have last checked any of its puts."""
+    return dict(json.loads(row[_VALUE]) for row in _rows(lake, _GATES))
+
+
+def write_gate_digests(lake: Lake, digests: Mapping[str, str]) -> None:
+    _write(lake, _GATES, [{_VALUE: json.dumps(pair)} for pair in sorted(digests.items())])
 
 
 def put_times_of(runs: Iterable[Row]) -> TimeRanges:

@@ -72,7 +72,10 @@ def publish_job(
     delivery = FeedPeriod.of_load(changes.delivery)
     feed = delivery.feed if delivery else None
     if result.validate_outcomes and not judged.omits_changes:
-        _check_other_days(context, gates, result.validate_outcomes, changes, feed)
+        report = result.validate_outcomes
+        not_routed = _check_other_days(context, gates, report, changes, feed)
+        delivered = delivery.times if delivery else NEVER
+        _check_moved_feeds(context, gates, report, own | delivered | not_routed)
 
     # A repeated job routes nothing, but it can have other options.
     moments = (TimeSpan.including(change.at, change.at) for change in result.choice_changes)
@@ -126,12 +129,15 @@ def _check_other_days(
     report: ValidationReport,
     changes: Changes,
     feed: str | None,
-) -> None:
+) -> TimeRanges:
     """Check the other days whose results have changed, as by the correction of an earlier one.
 
     The job has compared how their messages end, but a share or a load can have changed too. The
     user's own gates are too costly to repeat for all days that were routed again, so their results
     on those days become outdated.
+
+    Returns:
+        The days that have changed without being routed again.
     """
     lake = context.lake
     routed = marks.put_times_of(changes.runs)
@@ -141,7 +147,7 @@ def _check_other_days(
     unchecked = marks.read_unchecked(lake)
     times = unchecked.times & changed
     if not times:
-        return
+        return NEVER
     days = read_feed_days(lake, times)
     # A share must also hold over a whole period, so a longer one would dilute a bad day.
     spans = [span_of_day(day, context.zone) for day in sorted({day.put_date for day in days})]
@@ -158,6 +164,29 @@ def _check_other_days(
             puts = CheckedPuts(span_of_day(day.put_date, context.zone), day.feed)
             check_gates_again(context, gates, puts)
     marks.mark_checked(lake, unchecked, times)
+    return not_routed
+
+
+def _check_moved_feeds(
+    context: Context, gates: GateRequest, report: ValidationReport, times: TimeRanges
+) -> None:
+    """Renew the outdated results on the days of some times, for the feeds with this job's gates.
+
+    A second feed takes turns with the first, so its job moves that one's messages every night.
+    """
+    lake = context.lake
+    days = in_whole_days(times, context.zone)
+    digests = marks.read_gate_digests(lake)
+    outdated = {
+        (day_of(finding.since, context.zone), finding.feed)
+        for finding in (each.finding for each in read_gate_findings(lake))
+        if finding.subject == OUTDATED_GATES and finding.since and finding.feed is not None
+        if digests.get(finding.feed) == report.user_gates_digest
+    }
+    for day, feed in sorted(outdated):
+        span = span_of_day(day, context.zone)
+        if days & TimeRanges.during(span):
+            check_gates_again(context, gates, CheckedPuts(span, feed))
 
 
 def with_verdict(

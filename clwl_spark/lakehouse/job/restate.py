@@ -9,8 +9,8 @@ import structlog
 
 from clwl_spark.lakehouse.context import Context
 from clwl_spark.lakehouse.job.route import prepare_routing, restate_with_new_puts
-from clwl_spark.lakehouse.job.validate import GateRequest, find_breaches
-from clwl_spark.lakehouse.publish.passes import withdraw_passes
+from clwl_spark.lakehouse.job.validate import GateRequest, find_binding_suites, find_breaches
+from clwl_spark.lakehouse.publish.passes import JobChecks, withdraw_passes
 from clwl_spark.lakehouse.publish.publishing import publish_traffic
 from clwl_spark.lakehouse.restate.restate import Restatement, mark_late_loads, preview
 from clwl_spark.lakehouse.route.hops.coverage import kept_hop_limit
@@ -81,15 +81,18 @@ class RestateResult:
 
 
 def restate_and_compact(
-    context: Context, earlier: Restatement, gates: GateRequest
+    context: Context, earlier: Restatement, gates: GateRequest, feed: str | None
 ) -> RestateResult:
     """Restate for the daily job, and leave the lake ready for the readers of its results.
 
-    `earlier` is what the job has already restated with its new puts.
+    `earlier` is what the job has already restated with its new puts. `feed` is as in `JobChecks`.
     """
     result = restate_lake(context)
     result = replace(result, restatement=earlier.followed_by(result.restatement))
-    withdraw = partial(withdraw_passes, context, partial(find_breaches, request=gates))
+    job = JobChecks(
+        partial(find_breaches, request=gates), feed, partial(find_binding_suites, gates)
+    )
+    withdraw = partial(withdraw_passes, context, job)
     publish_traffic(context.lake, context.settings.exit, before_writing=withdraw)
     for table in _READ_WHOLE:
         context.lake.backend.compact_small_files(table.name)

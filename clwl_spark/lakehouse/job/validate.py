@@ -86,6 +86,17 @@ def read_gate_files(request: GateRequest) -> None:
             ValidationSettings(project=request.project).with_checked_arguments(gates)
 
 
+def find_binding_suites(request: GateRequest) -> Sequence[str]:
+    """Return the user's suites with a gate that can fail a job's outcomes."""
+    suites = request.project.suites
+    if not suites:
+        return ()
+    gates = load_gates(
+        GateScope.OUTCOMES, suites, request.suite_table, is_daily=True, runs_assertions=True
+    )
+    return gates.binding_suites
+
+
 def validate_new_snapshots(
     context: Context, request: GateRequest, ingested: IngestSummary | None
 ) -> ValidationReport:

@@ -62,25 +62,35 @@ def keep_previous_rows(lake: Lake, tables: Sequence[Table], times: TimeRanges) -
     if not lake.command_id:
         return
     stored = unpublished_entries(lake)
-    hidden_writers = [entry[WRITER_ID] for entry in stored if entry[WRITER_ID]]
     entries: list[Row] = []
     copies: list[DataFrame] = []
     for table in tables:
         # A period that is hidden already may have been changed, and has its copy.
         new_times = times & _ANY_TIME & ~_hidden_times(stored, table)
         rows = lake.read_times(table.name, new_times)
-        has_rows = has_row(rows)
-        if has_rows and hidden_writers:
-            is_hidden = F.col(WRITER_COLUMNS[table]).isin(hidden_writers)
-            rows = rows.where(~F.coalesce(is_hidden, F.lit(False)))
-        copy_id = uuid.uuid4().hex if has_rows else None
+        copy_id = uuid.uuid4().hex if has_row(rows) else None
         if copy_id:
-            copies.append(_as_previous(table, rows, copy_id))
+            copies.append(_as_previous(table, _without_new_rows(table, rows, stored), copy_id))
         entries += [entry | {COPY_ID: copy_id} for entry in _period_entries(table, new_times)]
     # The views read a copy only once its entry exists, so a kill in between changes nothing.
     if copies:
         lake.append(PREVIOUS_ROWS.name, reduce(DataFrame.union, copies))
     _add_entries(lake, entries)
+
+
+def read_shown_rows(lake: Lake, table: Table, times: TimeRanges) -> DataFrame:
+    """Return the rows of some put times that the views still show for a table."""
+    entries = unpublished_entries(lake)
+    own = lake.read_times(table.name, times & ~_hidden_times(entries, table))
+    own = _without_new_rows(table, own, entries).select(*SHOWN_COLUMNS[table])
+    copy_ids = [
+        each[COPY_ID] for each in entries if each[COPY_ID] and each[TABLE_NAME] == table.name
+    ]
+    if not copy_ids:
+        return own
+    copies = lake.read_times(PREVIOUS_ROWS.name, times).where(F.col(COPY_ID).isin(copy_ids))
+    copies = copies.select(*SHOWN_COLUMNS[table])
+    return own.union(copies) if times & ~_hidden_times(entries, table) else copies
 
 
 def show_new_rows(lake: Lake) -> None:
@@ -90,6 +100,14 @@ def show_new_rows(lake: Lake) -> None:
         lake.overwrite(UNPUBLISHED_ROWS.name, lake.arrow_rows(UNPUBLISHED_ROWS.name, []))
     if any(entry[COPY_ID] for entry in entries):
         lake.delete_period(PREVIOUS_ROWS.name, None)
+
+
+def _without_new_rows(table: Table, rows: DataFrame, entries: Iterable[Row]) -> DataFrame:
+    hidden_writers = [entry[WRITER_ID] for entry in entries if entry[WRITER_ID]]
+    if not hidden_writers:
+        return rows
+    is_hidden = F.col(WRITER_COLUMNS[table]).isin(hidden_writers)
+    return rows.where(~F.coalesce(is_hidden, F.lit(False)))
 
 
 def _hidden_times(entries: Iterable[Row], table: Table) -> TimeRanges:

@@ -1,7 +1,7 @@
 """Notice when results change that the user's own gates have checked, and those are not run again.
 
-The lake keeps only a suite's name and the puts that it has run on. Its outdated result becomes a
-finding of that suite, which its next run replaces like any other.
+The lake keeps only a suite's name, the puts that it has run on, and a hash of each feed's gates.
+An outdated result becomes a finding of that suite, which its next run replaces like any other.
 """
 
 from collections.abc import Collection, Sequence
@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from clwl_spark.lakehouse.findings import marks
 from clwl_spark.lakehouse.findings.feed_days import (
     FeedDay,
+    in_whole_days,
     read_feed_days,
     span_of_day,
     times_of_spans,
@@ -48,6 +49,9 @@ def note_suites(period: Lake, report: ValidationReport, changed: TimeRanges) -> 
             # A suite without a gate that can fail has no pass to be outdated.
             known[name] = earlier | (own & times) if suite in suites else earlier & ~(own & times)
     marks.write_suite_times(period, known)
+    if suites:
+        digests = {day.feed: report.user_gates_digest for day in days}
+        marks.write_gate_digests(period, marks.read_gate_digests(period) | digests)
 
 
 def outdate_suites(
@@ -58,14 +62,16 @@ def outdate_suites(
     current: Collection[str] = (),
     required: Collection[str] = (),
 ) -> None:
-    """Add a finding for each suite that has run on some puts before they `changed`.
+    """Add a finding for each suite that has run on a feed's day before its puts `changed`.
 
     Args:
         current: the suites that have just run on them.
         required: those that count even if they have never run on them.
     """
     zone = lake_zone(lake)
-    suite_times = marks.read_suite_times(lake)
+    suite_times = {
+        name: in_whole_days(times, zone) for name, times in marks.read_suite_times(lake).items()
+    }
     suite_times |= {marks.FeedSuite(day.feed, suite): ALWAYS for day in days for suite in required}
     new = [
         StoredFinding(GateScope.OUTCOMES, suite, "", "", finding)

@@ -154,6 +154,7 @@ class ValidationReport:
         repeats: the later captures that the snapshot was checked for, in place of its own.
         user_suites: the names of the user's suites, also of those with no gate left to run.
         binding_suites: those with a gate that can fail, even if it had no rows to check.
+        user_gates_digest: a hash of the user's gates and severities.
     """
 
     validation_id: str
@@ -176,6 +177,7 @@ class ValidationReport:
     repeats: tuple[str, ...] = ()
     user_suites: tuple[str, ...] = ()
     binding_suites: tuple[str, ...] = ()
+    user_gates_digest: str = ""
 
     @property
     def captures(self) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ A suite has expectations about one table, and SQL rules that return the failing 
 suites are in `conf/gates`, and users' files can be anywhere.
 """
 
+import hashlib
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
@@ -217,6 +218,13 @@ class Gates:
         """The user's suites with a gate of severity error."""
         owners = {_owner(gate) for gate in self.all if gate.severity == Severity.ERROR}
         return tuple(sorted(owners - {""}))
+
+    @property
+    def user_gates_digest(self) -> str:
+        """A hash of what the user's suites demand. Two teams can give their suites one name."""
+        gates = (gate for gate in self.all if _owner(gate))
+        texts = sorted(repr((_owner(gate), gate.severity, gate.words)) for gate in gates)
+        return hashlib.sha256(repr((sorted(self.adjusted), texts)).encode()).hexdigest()[:16]
 
 
 def gate_result(

@@ -622,7 +622,12 @@ def evaluate_gates(
         results = [by_gate[gate.id] for gate in gates.expectations]
         results += [by_gate[rule.id] for rule in gates.rules]
         report = ValidationReport.of(subject, results, started, gates.notes)
-        report = replace(report, user_suites=gates.user_suites, binding_suites=gates.binding_suites)
+        report = replace(
+            report,
+            user_suites=gates.user_suites,
+            binding_suites=gates.binding_suites,
+            user_gates_digest=gates.user_gates_digest,
+        )
         options.project.keep(report.validation_id, gates, gx_results)
 
         def has_no_rows(gate: Expectation) -> bool:

@@ -98,6 +98,8 @@ def outdated_gates(
     days = str(first) if first == last else f"{first} to {last}"
     period = f"--since {first} --until {last + timedelta(days=1)}"
     fix = f"Run `clwl validate --outcomes {period}` with {'that suite' if suite else 'your gates'}"
+    if suite and feed:
+        fix += f", or repeat the job of the feed {feed} with it"
     subject = f"the suite {suite} has" if suite else "the gates have"
     finding = PeriodFinding(
         key=f"gates-outdated:{suite}" if suite else "gates-outdated",

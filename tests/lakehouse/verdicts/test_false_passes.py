@@ -1,5 +1,6 @@
 """A rerun, a kill, a longer period or a job without gates leaves no OK that is false."""
 
+import shutil
 from pathlib import Path
 
 import pandas as pd
@@ -16,7 +17,7 @@ from support.estates.london_orders import (
     topology,
     verdicts,
 )
-from support.kills.writes import killed_after
+from support.kills.writes import killed_after, killed_before
 from support.lakes.lake_rows import stored_rows
 
 import clwl_spark as cw
@@ -25,6 +26,7 @@ from clwl_spark.lakehouse.store.lake import Lake
 pytestmark = [pytest.mark.full, pytest.mark.slow]
 
 RULE, _, _ = NO_AUDITS.partition("SELECT")
+BUSY_HOSTS = "SELECT dest_qmgr AS detail FROM outcomes GROUP BY dest_qmgr HAVING count(*) > 130"
 
 
 @pytest.fixture
@@ -32,6 +34,28 @@ def lake(spark, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with cw.lake(tmp_path / "lake", spark=spark, create=True) as opened:
         yield opened
+
+
+@pytest.fixture(scope="module")
+def passed_monday(spark, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("passed")
+    (folder / "ours.yml").write_text(RULE.replace("no-audits", "busy-hosts") + BUSY_HOSTS)
+    with cw.lake(folder / "lake", spark=spark, create=True) as opened:
+        assert job(opened, MONDAY, gates=folder / "ours.yml").verdict == "ok"
+    return folder
+
+
+@pytest.fixture
+def passed(spark, passed_monday, tmp_path, monkeypatch):
+    """A lake whose Monday has passed ours.yml, which allows a host 130 messages."""
+    monkeypatch.chdir(shutil.copytree(passed_monday, tmp_path / "copy"))
+    with cw.lake(Path.cwd() / "lake", spark=spark) as opened:
+        yield opened
+
+
+def failed_gates(lake, feed):
+    rows = (row for row in stored(lake, "findings") if row["feed"] == feed)
+    return [row["key"] for row in rows if row["kind"] == "gate" and row["severity"] != "warn"]
 
 
 def seen_after_each_commit(lake, monkeypatch, day):
@@ -118,6 +142,61 @@ def test_a_pass_is_outdated_when_its_feeds_day_changes_without_the_gate(lake):
     Path("ours.yml").write_text(NO_AUDITS + "severities: {no-audits: off}")
     lake.validate(outcomes=True, gates="ours.yml")
     assert (verdicts(lake), verdicts(lake, "other")) == ({MONDAY: "ok"}, {MONDAY: "harm"})
+
+
+def test_a_pass_does_not_stand_once_another_feed_has_moved_its_messages(passed):
+    def between_orders(count, hour):
+        rows = puts(MONDAY, count=count, hour=hour)
+        return rows.assign(put_time=rows["put_time"] + pd.Timedelta(seconds=15))
+
+    # Two earlier puts are a whole round, so the orders are routed again to the same hosts.
+    assert job(passed, MONDAY, between_orders(2, 6), feed="early").verdict == "ok"
+    assert verdicts(passed) == {MONDAY: "ok"}
+
+    # The same gates are run again on the orders that have moved.
+    few = between_orders(3, 9)
+    assert job(passed, MONDAY, few, feed="web", gates="ours.yml").verdict == "ok"
+    assert verdicts(passed) == {MONDAY: "ok"}
+
+    # Another team's suite of the same name says nothing about them.
+    Path("theirs.yml").write_text(NO_AUDITS)
+    one = between_orders(1, 7)
+    assert job(passed, MONDAY, one, feed="app", gates="theirs.yml").verdict == "ok"
+    assert verdicts(passed) == {MONDAY: "unknown"}
+    assert failed_gates(passed, "orders") == ["gates-outdated:ours"]
+    assert job(passed, MONDAY, gates="ours.yml").verdict == verdicts(passed)[MONDAY] == "ok"
+
+    # The feeds now take turns, so one host gets all the orders.
+    job(passed, MONDAY, between_orders(240, 8), feed="web", gates="ours.yml")
+    assert failed_gates(passed, "orders") == ["gate:busy-hosts"]
+    assert verdicts(passed) == {MONDAY: "unknown"}
+
+
+def test_a_pass_from_before_the_migration_is_outdated_by_a_job_without_gates(passed):
+    lake = passed.tables
+    lake.overwrite("verdict_marks", lake.arrow_rows("verdict_marks", []))
+    lake.write_property("format", "11")
+    assert not passed.upgrade().value.was_current
+    assert verdicts(passed) == {MONDAY: "ok"}
+
+    assert job(passed, MONDAY, puts(MONDAY, count=300)).verdict == "unknown"
+    assert failed_gates(passed, "orders") == ["gates-outdated:ours"]
+
+
+@pytest.mark.parametrize("feed", ["orders", "web"])
+def test_a_kill_leaves_no_ok_next_to_figures_that_the_jobs_gates_have_not_seen(passed, feed):
+    if feed == "web":  # Its first job has no gates.
+        assert job(passed, MONDAY, puts(MONDAY, count=2, hour=14), feed=feed).verdict == "ok"
+    before = sum(row["messages"] for row in stored(passed, "host_load"))
+    rows = puts(MONDAY, count=250, hour=14 if feed == "web" else 8)
+    with killed_before(lambda _: sum(x["messages"] for x in stored(passed, "host_load")) > before):
+        job(passed, MONDAY, rows, feed=feed, gates="ours.yml")
+    assert sum(row["messages"] for row in stored(passed, "host_load")) > before
+    assert verdicts(passed, feed) == {MONDAY: "unknown"}
+    assert feed == "orders" or verdicts(passed) == {MONDAY: "ok"}
+
+    assert job(passed, MONDAY, rows, feed=feed, gates="ours.yml").verdict == "ok"
+    assert verdicts(passed, feed) == verdicts(passed) == {MONDAY: "ok"}
 
 
 def test_a_killed_job_keeps_the_failed_policy_of_a_snapshot_that_is_not_the_newest(lake):

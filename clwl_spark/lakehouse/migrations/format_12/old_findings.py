@@ -1,4 +1,4 @@
-"""Recover the failed gates of earlier jobs, so that their days are not published as OK.
+"""Recover what the gates of earlier jobs have found, so that no day is wrongly published as OK.
 
 `gate_results` does not say which puts a validation has checked. The journal says which puts each
 job has reported, and a job's validations are the last ones before its report.
@@ -6,6 +6,7 @@ job has reported, and a job's validations are the last ones before its report.
 
 import json
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
@@ -13,13 +14,14 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from clwl_spark.lakehouse.findings import marks
+from clwl_spark.lakehouse.findings.feed_days import read_feed_days, span_of_day
 from clwl_spark.lakehouse.findings.gates import write_gate_findings
 from clwl_spark.lakehouse.findings.model import PeriodFinding
 from clwl_spark.lakehouse.load.loaded.feed_period import FeedPeriod
 from clwl_spark.lakehouse.migrations.upgrade import Upgrade
 from clwl_spark.lakehouse.runs.runs import finished_runs
 from clwl_spark.lakehouse.store.lake import Lake
-from clwl_spark.lakehouse.store.time_ranges import NEVER, TimeRanges
+from clwl_spark.lakehouse.store.time_ranges import ALWAYS, NEVER, TimeRanges
 from clwl_spark.lakehouse.store.zone import lake_zone
 from clwl_spark.lakehouse.validate.kept_findings import (
     keep_outcome_findings,
@@ -32,6 +34,7 @@ from clwl_spark.lakehouse.validate.results import (
     Severity,
     ValidationReport,
 )
+from clwl_spark.lakehouse.validate.suites import load_gates
 from clwl_spark.rows import Row, group_by
 from clwl_spark.tables import GATE_FAILURES, GATE_RESULTS, JOB_JOURNAL
 from clwl_spark.tables import columns as c
@@ -61,8 +64,16 @@ def recover_gate_findings(upgrade: Upgrade) -> None:
         for report in reports
         if report.scope == GateScope.OUTCOMES
     }
+
+    def job_of(report: ValidationReport) -> _Job | None:
+        # A repeated job adds no report, and has checked the puts of the one before it.
+        position = bisect_left(job_times, report.judged_at)
+        is_own = position < len(jobs) and last_before[position] is report
+        return jobs[position if is_own else max(position - 1, 0)] if jobs else None
+
     with lake.deferring_commits():
         write_gate_findings(lake, [])
+        _note_suites(lake, [(each, job_of(each)) for each in reports if each.binding_suites])
         failed: set[str] = set()
         follows_failure = False
         for report in reports:
@@ -79,16 +90,29 @@ def recover_gate_findings(upgrade: Upgrade) -> None:
                 own = jobs[position].times if position < len(jobs) else NEVER
                 keep_snapshot_findings(lake, report, has_all_assertions=False, job=own)
             elif report.scope == GateScope.OUTCOMES:
-                # A repeated job adds no report, and has checked the puts of the one before it.
-                is_own = position < len(jobs) and last_before[position] is report
-                job = jobs[position if is_own else max(position - 1, 0)] if jobs else None
-                _keep(lake, report, job)
+                _keep(lake, report, job_of(report))
 
         if jobs or last_before:
             is_validated_since = len(jobs) in last_before
             batch = max((job.last_batch for job in jobs), default=-1)
             checked = marks.read_unchecked(lake) if is_validated_since else None
             marks.mark_checked(lake, checked or marks.Outstanding(NEVER, batch), NEVER)
+
+
+def _note_suites(lake: Lake, validations: Sequence[tuple[ValidationReport, _Job | None]]) -> None:
+    """Record the puts that the user's suites have run on, so that a change outdates the result."""
+    zone = lake_zone(lake)
+    days = read_feed_days(lake) if validations else []
+    spans = [(day.feed, TimeRanges.during(span_of_day(day.put_date, zone))) for day in days]
+    checked: dict[marks.FeedSuite, TimeRanges] = defaultdict(lambda: NEVER)
+    for report, job in validations:
+        for feed, span in spans:
+            if job and feed != (job.feed or ""):
+                continue
+            if times := span & (job.times if job else ALWAYS):
+                for suite in report.binding_suites:
+                    checked[marks.FeedSuite(feed, suite)] |= times
+    marks.write_suite_times(lake, checked)
 
 
 def _keep(lake: Lake, report: ValidationReport, job: _Job | None) -> None:
@@ -129,8 +153,14 @@ def _validations(lake: Lake) -> Iterator[ValidationReport]:
     rows = lake.in_memory(GATE_FAILURES.name, "validation_id", sorted(failed)).to_pylist()
     failures = group_by(rows, itemgetter("validation_id", "gate"))
     zone = lake_zone(lake)
+    built_in = {ASSERTION_SUITE, *(gate.suite for gate in load_gates(GateScope.OUTCOMES).all)}
     for validation_id, own in group_by(results, itemgetter("validation_id")).items():
         first = own[0]
+        binding = {
+            row["suite"]
+            for row in own
+            if row["scope"] == GateScope.OUTCOMES and row["severity"] == Severity.ERROR
+        }
         yield ValidationReport(
             validation_id,
             GateScope(first["scope"]),
@@ -139,6 +169,7 @@ def _validations(lake: Lake) -> Iterator[ValidationReport]:
             tuple(
                 _result(row, failures.get((validation_id, row["gate"]), ()), zone) for row in own
             ),
+            binding_suites=tuple(sorted(binding - built_in)),
         )
 
 
