@@ -123,7 +123,7 @@ def test_each_put_has_one_first_copy_with_its_options(copy):
 def test_the_join_in_the_changelog_gives_the_hops_without_clwl(routed):
     folder, returned = routed
     changelog = (Path(__file__).parents[4] / "CHANGELOG.md").read_text()
-    (join,) = re.findall(r"```sql\n([^`]*JOIN paths[^`]*)```", changelog)
+    (join,) = re.findall(r"~~~sql\n([^~]*JOIN paths[^~]*)~~~", changelog)
     database = duckdb.connect()
     for table in ("outcomes", "paths"):
         database.register(table, DeltaTable(folder / table).to_pyarrow_dataset().to_table())
