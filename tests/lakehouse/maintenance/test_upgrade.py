@@ -14,7 +14,7 @@ from clwl_spark.errors import EngineError
 from clwl_spark.lakehouse.store.creation import outdated_checks
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.local_writes import append_rows, merge_rows, needs_spark_writer
-from clwl_spark.tables import IN_LEDGER, INTERNAL, TABLES
+from clwl_spark.tables import DELTA_TABLES, INTERNAL, TABLES
 
 pytestmark = pytest.mark.full
 
@@ -35,7 +35,8 @@ def document(capsys, words):
 
 
 def tables_of(lake):
-    return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in TABLES.keys() - IN_LEDGER}
+    names = {table.name for table in DELTA_TABLES}
+    return {x.name: DeltaTable(x) for x in lake.iterdir() if x.name in names}
 
 
 def test_an_upgrade_first_adds_the_missing_columns_and_changes_no_row(spark, lake, capsys):
