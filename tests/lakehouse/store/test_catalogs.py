@@ -12,7 +12,8 @@ from clwl_spark.lakehouse.store.delta_tables import DeltaTables
 from clwl_spark.lakehouse.store.lake import Lake
 from clwl_spark.lakehouse.store.spark_tables import require_permanent_catalog
 from clwl_spark.spark.conf import private_session
-from clwl_spark.tables import MESSAGES, PATHS
+from clwl_spark.tables import MESSAGES
+from clwl_spark.tables.backlogs import HELD_PATHS
 
 KEPT = {
     "spark.sql.catalogImplementation": "hive",
@@ -62,8 +63,8 @@ def test_a_table_that_cannot_be_created_is_named_as_this_lake_stores_it(spark, m
     with pytest.raises(LakeStateError, match=r"main\.mq\.messages cannot .* prints$"):
         lake.create([MESSAGES])
     # An upgraded lake has no prefix, but `clwl ddl` prints one.
-    with pytest.raises(LakeStateError, match=r"mq\.paths cannot .* with the name paths"):
-        lake.delta_tables.create([PATHS])
+    with pytest.raises(LakeStateError, match=r"mq\.held_paths cannot .* the name held_paths"):
+        lake.delta_tables.create([HELD_PATHS])
 
 
 def test_a_schema_that_is_not_there_is_told_with_its_sql():
