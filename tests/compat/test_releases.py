@@ -31,6 +31,8 @@ def test_a_lake_of_a_release_opens_whole_and_routing_continues(archive, tmp_path
     for command in (["upgrade"], ["state", "verify"], ["metrics"]):
         assert main([*command, "--lake", str(lake)]) == 0
     kept = {name: rows for name, rows in expected["rows"].items() if name not in DERIVED_COUNTS}
+    if "lake_properties" in kept:
+        kept["lake_properties"] += 1  # It now lists the replaced tables, for `clwl maintain`.
     assert {name: len(stored_rows(lake, name)) for name in kept} == kept
     assert release_lake.route_the_same_puts_again(lake) == expected["outcomes"]
     assert main(["state", "verify", "--lake", str(lake)]) == 0
