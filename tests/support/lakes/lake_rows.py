@@ -2,7 +2,6 @@
 
 from collections import Counter
 
-import duckdb
 import pyarrow as pa
 import pyarrow.compute as pc
 from deltalake import DeltaTable
@@ -50,6 +49,8 @@ def stored_rows(lake, table):
 
 
 def _joined_hops(lake):
+    import duckdb  # noqa: PLC0415  (the test on Spark 3.5 imports this module, and has no DuckDB)
+
     database = duckdb.connect(config={"threads": 1})
     for table in ("outcomes", "paths"):
         database.register(table, stored_rows(lake, table))
