@@ -211,7 +211,8 @@ def _count(lake: Lake, changes: Changes, is_own: Column) -> dict[Problem, _Count
     put_times = TimeRanges.during(period.span)
     with measuring_broadcasts(lake.spark), sized_for(lake, [MESSAGES], put_times):
         # Few messages have a problem, but Spark would shuffle all messages before it saw that.
-        if not (lake.is_embedded or are_few(lake, [MESSAGES], put_times)):
+        joins_by_shuffle = lake.max_joined_rows is None
+        if joins_by_shuffle and not are_few(lake, [MESSAGES], put_times):
             results = checkpoint(results, on_disk=True)
             if results.count() <= ONE_JOB_ROWS:
                 results = broadcast(results)

@@ -279,7 +279,7 @@ def turn_folder(lake: Lake, *, is_single_writer: bool) -> DirectPath | HadoopPat
     Raises:
         UsageError: neither can keep two writers apart.
     """
-    if lake.uses_delta_rs:
+    if lake.backend.shows_files:
         return DirectPath(lake.root)
     reaches_files = has_jvm(lake.spark) and not serverless_folder(lake.spark)
     location = (

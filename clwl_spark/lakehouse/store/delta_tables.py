@@ -281,6 +281,11 @@ class DeltaTables(WritableSource):
         return self.uses_delta_rs or self.memory is not None
 
     @property
+    def has_spark_writer(self) -> bool:
+        """Whether Spark can write what delta-rs cannot, such as a user's own columns."""
+        return not self.is_embedded
+
+    @property
     def max_joined_rows(self) -> int | None:
         """The most wide rows to join at a time; None on Spark, whose joins spill to disk."""
         return 1_000_000 if self.is_embedded else None

@@ -31,10 +31,8 @@ def test_questions_are_listed(capsys):
     (one,) = [x for x in listed if x["name"] == "deciding-rules"]
     assert {"ladder", "plan_traffic", "rule_funnel"} <= {*one["views"]}
     assert one["tables"] == [
+        "final_counts",
         "held_paths",
-        "hop_endings",
-        "hops",
-        "outcomes",
         "paths",
         "route_candidates",
         "route_plans",
@@ -69,7 +67,7 @@ def test_the_script_for_a_bucket_needs_no_access_to_it(capsys, monkeypatch):
     assert "--keep-columns" in shown.partition("CREATE")[0]
     published = {"traffic", "host_load", "host_shares", "findings", "verdicts"}
     tables = published.union(required_tables(*(view.sql for view in all_views().values())))
-    assert shown.count("delta_scan('s3://b/lake/") == len(tables)
+    assert shown.count("delta_scan('s3://b/lake/") == len(tables - {"hops"})  # It is a view.
     assert shown.count("CREATE OR REPLACE TEMP VIEW") == len(tables) + len(all_views())
 
 

@@ -110,7 +110,7 @@ def _unconverted_periods(lake: Lake) -> list[TimeRanges]:
     outcomes = lake.read(OUTCOMES.name).where(F.isnull(c.COPY_NUMBER) & F.isnotnull(c.PUT_TIME))
     start = bucket_start(F.col(c.PUT_TIME), _GRAIN).alias("start")
     counts = sorted(outcomes.groupBy(start).count().collect())
-    limit = _EMBEDDED_ROWS if lake.is_embedded else _SPARK_ROWS
+    limit = _EMBEDDED_ROWS if lake.max_joined_rows else _SPARK_ROWS
     groups = group_by_rows(counts, limit, itemgetter("count"))
     return [TimeRanges.of([(group[0]["start"], group[-1]["start"] + _GRAIN)]) for group in groups]
 
@@ -162,7 +162,7 @@ def _checksum(rows: DataFrame, names: Sequence[str]) -> tuple[int, ...]:
 
 def _stored_outcomes(lake: Lake, times: TimeRanges) -> DataFrame:
     """Return the outcomes of some put times, with the user's own columns if those have values."""
-    if not lake.is_embedded:
+    if lake.has_spark_writer:
         return load_table(lake, OUTCOMES.name).where(times.condition)
     delta = open_table(lake.path(OUTCOMES.name))
     names = [field.name for field in delta.schema().fields] if delta else []
@@ -182,7 +182,7 @@ def _replace_outcomes(lake: Lake, rows: DataFrame, times: TimeRanges) -> None:
         columns = tuple(Column(name, data_type, "") for name, data_type in rows.dtypes)
         replace_frame(lake, replace(OUTCOMES, columns=columns), rows, times.sql)
         return
-    if not (lake.is_embedded and needs_spark_writer(folder, OUTCOMES)):
+    if lake.has_spark_writer or not needs_spark_writer(folder, OUTCOMES):
         lake.replace_times(OUTCOMES.name, rows, times)
         return
 
@@ -244,7 +244,7 @@ def _move_aside(upgrade: Upgrade) -> None:
     source = lake.path(HOPS.name)
     if lake.in_catalog:
         _rename_in_catalog(upgrade)
-    elif moves_log and lake.is_embedded:
+    elif moves_log and lake.backend.shows_files:
         move_files(join_path(source, LOG), join_path(source, _REPLACED_LOG))
     elif moves_log and (folder := hadoop_path(lake.spark, source)):
         if not folder.system.rename(folder.child(LOG).path, folder.child(_REPLACED_LOG).path):
