@@ -160,7 +160,8 @@ def _first_weekend(busy_days: set[date], skipped_days: set[date]) -> set[date]:
         return set()
     first_busy_weekend = min(filter(_is_weekend, busy_days), default=date.max)
     candidates = filter(_is_weekend, before_first_puts(busy_days, skipped_days))
-    return {day for day in candidates if day < first_busy_weekend}
+    # Puts on a Sunday show that the feed works at weekends, so they make its Saturday a hole too.
+    return {day for day in candidates if day + _ONE_DAY < first_busy_weekend}
 
 
 def _is_weekend(day: date) -> bool:
