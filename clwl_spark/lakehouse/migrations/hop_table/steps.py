@@ -242,14 +242,17 @@ def _move_aside(upgrade: Upgrade) -> None:
     lake.commit_ledger()
 
     source = lake.path(HOPS.name)
+    needs_hadoop = moves_log and not lake.backend.shows_files
+    folder = hadoop_path(lake.spark, source) if needs_hadoop else None
+    local = Path(source.removeprefix("file:"))
     if lake.in_catalog:
         _rename_in_catalog(upgrade)
     elif moves_log and lake.backend.shows_files:
         move_files(join_path(source, LOG), join_path(source, _REPLACED_LOG))
-    elif moves_log and (folder := hadoop_path(lake.spark, source)):
+    elif folder:
         if not folder.system.rename(folder.child(LOG).path, folder.child(_REPLACED_LOG).path):
             folder.child(LOG).delete()  # A killed attempt has copied some of it already.
-    elif (local := Path(source.removeprefix("file:"))).is_dir():
+    elif local.is_dir():
         local.rename(local.with_name(_REPLACED_HOPS))
     else:  # Spark Connect can only delete files.
         lake.drop(HOPS.name)
